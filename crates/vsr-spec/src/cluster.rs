@@ -6,9 +6,10 @@
 //! sent all that its state allows.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::swap;
 use std::sync::Arc;
 
-use crate::action::Action;
+use crate::action::{Action, Refusal};
 use crate::log::{Log, View, Voter};
 
 /// Whether a replica votes.
@@ -177,6 +178,32 @@ impl Cluster {
     #[must_use]
     pub fn committed_log(&self) -> &Log {
         self.committed.keys().next_back().unwrap_or(&self.empty_log)
+    }
+
+    /// As [`Cluster::step`], for a replica that has `received` only some of the acknowledgements,
+    /// promises and requests to join of its view. Its own ones are added to those.
+    ///
+    /// # Errors
+    ///
+    /// When the protocol does not allow the action with these messages.
+    pub fn step_after(
+        &mut self,
+        index: usize,
+        action: &Action,
+        received: &mut Messages,
+    ) -> Result<(), Refusal> {
+        let view = self.replicas[index].view;
+        let mut exchange = |cluster: &mut Self| {
+            let sent = Arc::make_mut(cluster.network.entry(view).or_default());
+            swap(&mut sent.acknowledgements, &mut received.acknowledgements);
+            swap(&mut sent.promises, &mut received.promises);
+            swap(&mut sent.joins, &mut received.joins);
+            cluster.send(index);
+        };
+        exchange(self);
+        let result = self.step(index, action);
+        exchange(self);
+        result
     }
 
     /// Adds all messages that the state of a replica allows to the network.

@@ -74,8 +74,6 @@ observations! {
     fn executed(executed: &Executed<'_>);
     /// A replica replaced its state by that of the checkpoint that its superblock names.
     fn restored(restored: &Restored);
-    /// A replica begins to write an entry to its log.
-    fn entry_write_started(write: &EntryWrite<'_>);
     /// A disk no longer holds an entry that was written to it. `facts` contain the change.
     fn entry_lost(lost: &LostEntry<'_>);
     /// A copy of a superblock was written. `facts` contain it.
@@ -104,13 +102,6 @@ pub(super) struct Sent {
 pub(super) struct Answer<'a> {
     pub(super) reply: &'a Reply,
     pub(super) expected: &'a ExpectedReply,
-}
-
-/// A write of an entry.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct EntryWrite<'a> {
-    pub(super) replica: ReplicaIndex,
-    pub(super) header: &'a Header,
 }
 
 /// A write to the zone of checkpoints.
@@ -227,4 +218,6 @@ pub(super) struct StepEnded {
     pub(super) monotonic: u64,
     /// The time that its service got for a read in this step.
     pub(super) read: Option<ReadTime>,
+    /// The first entry that it has prepared in this step.
+    pub(super) prepared: Option<Header>,
 }

@@ -2,7 +2,8 @@
 //!
 //! Checkers judge by ground truth: packets, replies, disk bytes and calls of the replicated
 //! service. Events that a replica emits about itself are no evidence for them. Only the additional
-//! rules in [`steps`] read those too.
+//! rules in [`steps`] read those too. The rules of the protocol itself are in the specification, with
+//! which [`trace_validation`] compares each step.
 //!
 //! The checkers in [`cost`] are heuristics, and their findings have a kind of their own.
 //!
@@ -26,15 +27,11 @@ mod exactly_once;
 mod execution_order;
 mod ground_truth;
 mod liveness;
-mod log_choice;
 mod log_reuse;
-mod nack_truthful;
 mod no_fabrication;
 mod observer;
-mod old_disk;
 mod one_log_per_view;
 mod progress_truthful;
-mod promise_kept;
 mod property;
 #[cfg(test)]
 mod pruning;
@@ -44,6 +41,7 @@ mod recoverable;
 mod removal_confirmed;
 mod reply_match;
 mod result_match;
+mod root_quorum;
 mod steps;
 mod table_equal;
 #[cfg(test)]
@@ -52,7 +50,6 @@ mod time_bounds;
 mod timestamp_monotone;
 mod trace_validation;
 mod view_monotone;
-mod view_quorum;
 mod view_survival;
 
 pub use contract::Breach;
@@ -72,17 +69,13 @@ macro_rules! nested {
 /// All checkers. If several object to one observation, the first of them reports it.
 type All = nested![
     bounds::Bounds,
-    old_disk::OldDisk,
-    promise_kept::PromiseKept,
     view_monotone::ViewMonotone,
     one_log_per_view::OneLogPerView,
     quorum_durable::QuorumDurable,
     view_survival::ViewSurvival,
-    view_quorum::ViewQuorum,
-    log_choice::LogChoice,
+    root_quorum::RootQuorum,
     ack_truthful::AckTruthful,
     log_reuse::LogReuse,
-    nack_truthful::NackTruthful,
     acked_durable::AckedDurable,
     timestamp_monotone::TimestampMonotone,
     cluster_time::ClusterTime,

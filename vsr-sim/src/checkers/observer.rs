@@ -21,7 +21,7 @@ use super::All;
 use super::Finding;
 use super::checker::{Checker as _, Delivered, Judgement, RequestDelivered, Returned, Sent};
 use super::coverage::{Coverage, CoverageMark};
-use super::ground_truth::{GroundTruth, Phase, ReplicaFacts, SuperblockState, WrongIn};
+use super::ground_truth::{Disk, GroundTruth, Phase, ReplicaFacts, SuperblockState, WrongIn};
 use super::liveness;
 use super::recoverable;
 use super::time_bounds::{Bounds, Environment};
@@ -332,9 +332,12 @@ impl<S: StateMachine> Checkers<S> {
         versions.iter().any(|version| known.is_outdated(version.disk))
     }
 
+    pub(super) fn disk(&self, replica: ReplicaIndex) -> &Disk {
+        &self.facts.replica(replica).disk
+    }
+
     /// Whether `disk` of `replica` is an old copy that still has its old identity.
-    #[must_use]
-    pub fn is_old_copy(&self, replica: ReplicaIndex, disk: DiskId) -> bool {
+    pub(super) fn is_old_copy(&self, replica: ReplicaIndex, disk: DiskId) -> bool {
         self.facts.replica(replica).is_outdated(disk)
     }
 

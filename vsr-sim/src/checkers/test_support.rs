@@ -365,11 +365,6 @@ impl TestCluster {
         self.corrupt_record(replica, Zone::Prepares, offset);
     }
 
-    /// A fault destroys the first copy of the superblock.
-    pub(super) fn corrupt_superblock(&mut self, replica: u8) {
-        self.corrupt_record(replica, Zone::Superblock, 0);
-    }
-
     fn corrupt_record(&mut self, replica: u8, zone: Zone, offset: u64) {
         let found = DiskBytes { replica: r(replica), zone, offset, bytes: &[0xaa; 512] };
         self.checkers.disk_fault(self.now, DiskIncidentKind::Randomized);

@@ -17,7 +17,7 @@ use super::disk_use::DiskUse;
 use super::event::Event;
 use super::node::{Node, node_of, replica_at};
 use super::recorded::Call;
-use super::replica::{zone_at, zone_of};
+use super::replica::{ReplicaNode, zone_at, zone_of};
 use super::service::{AnyService, HistoryRecorder, Machine};
 use super::wire;
 use crate::Vsr;
@@ -68,6 +68,10 @@ pub struct Monitor {
     disk_use: [DiskUse; REPLICA_COUNT_MAX as usize],
     /// The node of another cluster. Only what it makes the others do is checked.
     foreign: Option<NodeIndex>,
+    /// The node whose step is under way.
+    stepping: Option<NodeIndex>,
+    /// The first operation that it has prepared in that step.
+    prepared: Option<OpNumber>,
     /// A read that has just failed or returned bytes from another offset. The process receives it
     /// next.
     misread: Option<DiskIncident>,
@@ -116,6 +120,8 @@ impl Monitor {
             disk_health: DiskHealth::default(),
             disk_use: Default::default(),
             foreign: None,
+            stepping: None,
+            prepared: None,
             misread: None,
             view_max: ViewNumber::ZERO,
             view_changes: 0,
@@ -297,6 +303,9 @@ impl Monitor {
                 *longest = now.since(left).max(*longest);
             }
         }
+        if let ReplicaEvent::Prepared { op } = event {
+            self.prepared.get_or_insert(*op);
+        }
         if matches!(event, ReplicaEvent::HandedOver { .. }) {
             self.checkers.coverage_mut().count(CoverageMark::ViewHandedOver);
         }
@@ -313,16 +322,18 @@ impl Monitor {
         }
     }
 
-    /// Compares the last step of a replica with the specification.
-    fn validate_step(&mut self, now: Time, process: &Node) {
-        let (Some(validator), Some(running)) = (&mut self.validator, process.replica()) else {
-            return;
-        };
+    /// Checks the times that a replica has used in its last step.
+    fn check_clocks(&mut self, now: Time, running: &ReplicaNode) {
         let replica = running.replica();
-        let is_old_copy =
-            |stored: &Superblock| self.checkers.is_old_copy(replica.me(), stored.disk);
-        let is_old_copy = replica.superblock().is_some_and(is_old_copy);
-        if let Some(finding) = validator.step_ended(now, replica, is_old_copy) {
+        let read = replica.state_machine().take_read();
+        let prepared = self.prepared.take().and_then(|op| replica.journal().header(op).copied());
+        self.checkers.step_ended(now, replica.me(), running.clocks(), read, prepared);
+    }
+
+    /// Compares the last step of a replica with the specification.
+    fn validate_step(&mut self, now: Time, running: &ReplicaNode) {
+        let Some(validator) = &mut self.validator else { return };
+        if let Some(finding) = validator.step_ended(now, running.replica(), &self.checkers) {
             self.report(finding);
         }
     }
@@ -433,8 +444,8 @@ impl Observer<Node> for Monitor {
         {
             self.checkers.message_addressed(now, message, to);
         }
-        if let (Frame::Message(message), Some(validator)) = (&packet.message, &mut self.validator) {
-            validator.message_sent(message);
+        if let Some(validator) = &mut self.validator {
+            validator.frame_sent(&packet.message);
         }
         self.sent += 1;
         if let Some(count) = self.sent_by.get_mut(packet.name.from.index()) {
@@ -460,6 +471,11 @@ impl Observer<Node> for Monitor {
         {
             *count += 1;
         }
+        if let (Frame::Message(message), Some(to), Some(validator)) =
+            (&packet.message, to, &mut self.validator)
+        {
+            validator.message_delivered(message, to);
+        }
         self.diagnosis.packet_delivered(packet.name.kind);
         let delivery = Delivery { to, sent: packet.sent, is_copy: packet.copy > 0 };
         self.checkers.frame_delivered(now, &packet.message, &delivery);
@@ -471,9 +487,7 @@ impl Observer<Node> for Monitor {
                 (&mut self.disk_use[replica.index()], (zone_at(write.zone), write.offset));
             let used = disk.write(&self.configuration, place, &write.bytes);
             self.judge_disk_use(now, replica, used);
-            let (zone, offset) = place;
-            let started = DiskBytes { replica, zone, offset, bytes: &write.bytes };
-            self.checkers.write_started(now, &started);
+            self.checkers.write_started(now, replica);
         }
     }
 
@@ -550,9 +564,14 @@ impl Observer<Node> for Monitor {
                     self.departed = Some((now, Departure::Crash));
                 }
                 self.diagnosis.crashed(now, replica);
+                if self.stepping.take_if(|stepping| *stepping == node).is_some()
+                    && let Some(running) = process.replica()
+                {
+                    // The crash has interrupted the effects of a step.
+                    self.check_clocks(now, running);
+                    self.validate_step(now, running);
+                }
                 self.checkers.crashed(now, replica);
-                // The crash may have interrupted the effects of a step.
-                self.validate_step(now, process);
                 if let Some(validator) = &mut self.validator {
                     validator.crashed(replica);
                 }
@@ -597,6 +616,7 @@ impl Observer<Node> for Monitor {
     }
 
     fn before_step(&mut self, now: Time, node: NodeIndex, process: &Node, input: &Input<'_, Node>) {
+        self.stepping = Some(node);
         if matches!(input, Input::Drain)
             && process.replica().is_some_and(|it| it.replica().is_primary())
         {
@@ -639,10 +659,11 @@ impl Observer<Node> for Monitor {
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
+        self.stepping = None;
         if let (Some(replica), Some(running)) = (self.replica(node), nodes.latest(node).replica()) {
+            self.check_clocks(now, running);
             let checkers = &mut self.checkers;
             let service = running.replica().state_machine();
-            checkers.step_ended(now, replica, running.clocks(), service.take_read());
             service.collect(|call| match call {
                 Call::Applied { operation, reply, digest } => {
                     checkers.applied(now, replica, operation, reply, digest);
@@ -653,7 +674,7 @@ impl Observer<Node> for Monitor {
             if let Some(finding) = running.rules().finding(now) {
                 self.report(finding);
             }
-            self.validate_step(now, nodes.latest(node));
+            self.validate_step(now, running);
         }
         if let Some(breach) = nodes.latest(node).breach() {
             let name = NodeNames::of(self.configuration.replica_count, 0).label(node);

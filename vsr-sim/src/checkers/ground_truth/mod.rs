@@ -9,7 +9,6 @@ mod clients;
 mod disk;
 mod log;
 mod phase;
-mod view_changes;
 
 pub(super) use clients::{Clients, ExpectedReply, Waiting, sessions_checksum};
 pub(super) use disk::{Disk, EntryId, SuperblockState, body_in, entry_in};
@@ -17,7 +16,6 @@ pub(super) use log::{
     Claim, Committed, Effect, Evidence, Execution, ExpectedCheckpoint, Log, RequestFacts, describe,
 };
 pub(super) use phase::Phase;
-pub(super) use view_changes::{Acknowledged, PromisedLog, StartedView, ViewChanges};
 
 use vsr_core::checksum::Checksum;
 use vsr_core::configuration::Configuration;
@@ -47,7 +45,6 @@ pub(super) struct GroundTruth {
     pub(super) log: Log,
     pub(super) replicas: Vec<ReplicaFacts>,
     pub(super) clients: Clients,
-    pub(super) view_changes: ViewChanges,
     /// The phase without faults, if one has begun.
     pub(super) phase: Option<Phase>,
     /// The replicas that do not trust their disks when they restart.
@@ -76,8 +73,6 @@ pub(super) struct ReplicaFacts {
     /// How many operations this incarnation has applied to its service, those in its checkpoint
     /// included.
     pub(super) applied: usize,
-    /// The newest view that any incarnation has promised to join.
-    pub(super) promised: ViewNumber,
     /// The last entry that any incarnation has acknowledged in the newest view.
     pub(super) acknowledged: Option<Acknowledged>,
     pub(super) is_up: bool,
@@ -92,6 +87,14 @@ pub(super) struct ReplicaFacts {
     pub(super) has_sent: bool,
     /// The view of the last message that shows normal status, in this incarnation and phase.
     pub(super) normal_view: Option<ViewNumber>,
+}
+
+/// An entry that a replica has acknowledged, and with it all entries before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Acknowledged {
+    pub(super) view: ViewNumber,
+    pub(super) op: OpNumber,
+    pub(super) checksum: Checksum,
 }
 
 /// The place of a wrong state.
@@ -132,7 +135,6 @@ impl GroundTruth {
             log: Log::new(configuration),
             replicas: configuration.replicas().map(replica).collect(),
             clients: Clients::default(),
-            view_changes: ViewChanges::default(),
             phase: None,
             distrusted: ReplicaSet::EMPTY,
             is_beyond_budget: false,
@@ -295,17 +297,6 @@ impl GroundTruth {
     /// The entry at `op` in the log of `replica`, as far as the replica can know.
     pub(super) fn entry_of(&self, replica: ReplicaIndex, op: OpNumber) -> Option<EntryId> {
         self.replica(replica).disk.known_entry(op).filter(|entry| entry.op == op)
-    }
-
-    /// Whether an acknowledged entry was overruled, so that `replica` may promise a log without it
-    /// to `view`. See [`ViewChanges::is_overruled`].
-    pub(super) fn is_overruled(
-        &self,
-        replica: ReplicaIndex,
-        acknowledged: &Acknowledged,
-        view: ViewNumber,
-    ) -> bool {
-        self.view_changes.is_overruled(self, replica, acknowledged, view)
     }
 
     /// The header of a committed operation, if it is still known.

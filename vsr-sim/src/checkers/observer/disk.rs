@@ -9,7 +9,7 @@ use vsr_core::state_machine::StateMachine;
 use vsr_core::superblock::Superblock;
 
 use super::super::checker::{
-    Checker as _, CheckpointWritten, EntryWrite, LostEntry, NamedCheckpoint, SuperblockWritten,
+    Checker as _, CheckpointWritten, LostEntry, NamedCheckpoint, SuperblockWritten,
 };
 use super::super::coverage::CoverageMark;
 use super::super::ground_truth::{
@@ -25,16 +25,9 @@ const CRASH: &str = "crash";
 
 impl<S: StateMachine> Checkers<S> {
     /// A replica starts to write.
-    pub fn write_started(&mut self, now: Time, write: &DiskBytes<'_>) {
-        let DiskBytes { replica, zone, bytes, .. } = *write;
+    pub fn write_started(&mut self, now: Time, replica: ReplicaIndex) {
         self.facts.now = now;
         self.facts.replica_mut(replica).writes_in_flight += 1;
-        if zone == Zone::Prepares
-            && let Some(header) = Header::decode(bytes)
-        {
-            let write = EntryWrite { replica, header: &header };
-            self.judge(|all, facts| all.entry_write_started(facts, &write));
-        }
     }
 
     fn write_ended(&mut self, replica: ReplicaIndex) {

@@ -1,6 +1,5 @@
 //! Messages between replicas.
 
-use vsr_core::checksum::Checksum;
 use vsr_core::header::{Entry, Header};
 use vsr_core::message::{Command, DoViewChange, Message, NewState, Prepare, PrepareOk, StartView};
 use vsr_core::number::{OpNumber, ReplicaIndex, ViewNumber};
@@ -9,9 +8,7 @@ use vsr_core::state_machine::StateMachine;
 use super::super::bounds;
 use super::super::checker::{Checker as _, Delivered, LogEntry, Sent, StepEnded};
 use super::super::coverage::CoverageMark;
-use super::super::ground_truth::{
-    Acknowledged, Claim, EntryId, Evidence, PromisedLog, ReplicaFacts, StartedView,
-};
+use super::super::ground_truth::{Acknowledged, Claim, EntryId, Evidence, ReplicaFacts};
 use super::{Checkers, Delivery};
 use crate::cluster::packet;
 use crate::cluster::recorded::ReadTime;
@@ -39,7 +36,7 @@ impl<S: StateMachine> Checkers<S> {
                 self.claimed(&Claim { op, checksum, view, by: from, evidence });
             }
             Command::StartView(start) => self.start_view_sent(from, view, start),
-            Command::DoViewChange(promise) => self.do_view_change_sent(from, view, promise),
+            Command::DoViewChange(promise) => self.do_view_change_sent(from, promise),
             Command::NewState(state) => self.new_state_sent(from, view, state),
             Command::Headers(headers) => {
                 for header in headers.iter() {
@@ -150,8 +147,6 @@ impl<S: StateMachine> Checkers<S> {
     fn start_view_sent(&mut self, from: ReplicaIndex, view: ViewNumber, start: &StartView) {
         if view > self.facts.log.newest().0 {
             self.count_view(view, start);
-            let head = start.headers.last().map_or(Checksum::ZERO, |header| header.checksum);
-            self.facts.record_started_view(StartedView { view, op: start.op, head });
         }
         self.log_seen(from, view, &start.headers, "StartView");
         self.facts.log.record_head(view, start.op, self.facts.now);
@@ -183,9 +178,7 @@ impl<S: StateMachine> Checkers<S> {
     }
 
     #[cold]
-    fn do_view_change_sent(&mut self, by: ReplicaIndex, view: ViewNumber, promise: &DoViewChange) {
-        let known = self.facts.replica_mut(by);
-        known.promised = known.promised.max(view);
+    fn do_view_change_sent(&mut self, by: ReplicaIndex, promise: &DoViewChange) {
         // The entries that the checkpoint covers are committed, but not necessarily in the log view
         // of the sender: a replica keeps its log view when it fetches a checkpoint.
         let checkpoint = self.facts.superblock(by).checkpoint_op();
@@ -197,10 +190,6 @@ impl<S: StateMachine> Checkers<S> {
             }
         }
         self.log_seen(by, promise.log_view, &promise.headers[covered..], "DoViewChange");
-        let head = promise.headers.last().map_or(Checksum::ZERO, |header| header.checksum);
-        let DoViewChange { log_view, op, reach: op_maybe_acked, .. } = *promise;
-        let promised = PromisedLog { from: by, view, log_view, op, head, op_maybe_acked };
-        self.facts.record_promised_log(promised);
         // The commit number is not evidence: the sender may have received it in a view whose log it
         // does not have.
     }
@@ -246,16 +235,17 @@ impl<S: StateMachine> Checkers<S> {
     }
 
     /// A replica has completed a step, in which its machine's clocks showed these nanoseconds.
-    /// Its service may have answered a read.
+    /// Its service may have answered a read, and it may have prepared an entry.
     pub fn step_ended(
         &mut self,
         now: Time,
         replica: ReplicaIndex,
         (wall, monotonic): (u64, u64),
         read: Option<ReadTime>,
+        prepared: Option<Header>,
     ) {
         self.judge(|all, facts| {
-            all.step_ended(facts, &StepEnded { replica, now, wall, monotonic, read })
+            all.step_ended(facts, &StepEnded { replica, now, wall, monotonic, read, prepared })
         });
     }
 

@@ -1,5 +1,5 @@
 //! A new primary selects a log as soon as the promises that it has received allow that, and not
-//! before. `log-choice` judges the result by all promises that were sent.
+//! before. The specification judges the result.
 
 use std::sync::Arc;
 

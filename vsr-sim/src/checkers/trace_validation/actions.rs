@@ -12,6 +12,7 @@ use vsr_core::superblock::Superblock;
 use vsr_spec::{Action, Log, Standing, View};
 
 use super::{TraceValidator, Validated, mismatch};
+use crate::checkers::ground_truth::Disk;
 
 /// The durable state of a replica, in the terms of the specification.
 struct Stored {
@@ -38,13 +39,16 @@ impl TraceValidator {
         &mut self,
         replica: &Replica<S>,
         superblock: &Superblock,
+        disk: &Disk,
         sent: &[Message],
     ) -> Validated {
         let me = replica.me().index();
         if self.spec.replica(me).voter.disk != superblock.disk.get() {
             self.perform(me, &Action::ReplaceDisk(superblock.disk.get()))?;
         }
-        self.follow_views(me, &self.stored(replica, superblock)?)?;
+        let stored = self.stored(replica, superblock)?;
+        self.check_disk(&stored.log, disk)?;
+        self.follow_views(me, &stored)?;
         if std::mem::take(&mut self.processes[me].has_restarted) {
             self.perform(me, &Action::Restart)?;
         }
@@ -119,6 +123,21 @@ impl TraceValidator {
         Ok(stored)
     }
 
+    /// Checks that `disk` has each entry of `log`, or had it until a fault destroyed it.
+    fn check_disk(&self, log: &Log, disk: &Disk) -> Validated {
+        for entry in log.prefixes().map_while(|prefix| self.entries.last_of(prefix)) {
+            if entry.op <= disk.prefix() && disk.is_known(entry) {
+                // The disk has a chain up to here.
+                break;
+            }
+            if !disk.is_bound_to(entry) {
+                let rule = "A replica keeps its log on its disk until it has stored another one.";
+                return mismatch(format!("Entry {} of {log:?}", entry.op), rule);
+            }
+        }
+        Ok(())
+    }
+
     fn follow_views(&mut self, me: usize, stored: &Stored) -> Validated {
         if let Some(log_view) = stored.log_view
             && stored.log_view != self.spec.replica(me).log_view
@@ -177,7 +196,7 @@ impl TraceValidator {
         });
         let mut reasons = Vec::from_iter(messages.logs.last().into_iter().chain(promised).cloned());
         reasons.retain(|reason| own.log.common_prefix(reason) == log);
-        if reasons.into_iter().any(|reason| self.spec.step(me, &Action::Truncate(reason)).is_ok()) {
+        if reasons.into_iter().any(|reason| self.step(me, &Action::Truncate(reason)).is_ok()) {
             return Ok(());
         }
         self.perform(me, &Action::Truncate(log.clone()))

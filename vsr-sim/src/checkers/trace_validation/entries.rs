@@ -9,12 +9,14 @@ use vsr_core::quorum::ReplicaSet;
 use vsr_spec::{Entry, Log, Voter};
 
 use super::{Validated, mismatch};
+use crate::checkers::ground_truth::EntryId;
 use crate::cluster::bootstrap::FIRST_DISKS;
 
 /// All entries that primaries have prepared.
 #[derive(Debug)]
 pub(super) struct Entries {
     logs: BTreeMap<Checksum, Log>,
+    last_entries: BTreeMap<Log, EntryId>,
     empty_log: Log,
     /// The real operation that corresponds to the empty log. It is 0 unless the cluster was
     /// restored from a backup.
@@ -23,7 +25,7 @@ pub(super) struct Entries {
 
 impl Entries {
     pub(super) const fn new(empty_log: Log, first_op: OpNumber) -> Self {
-        Self { logs: BTreeMap::new(), empty_log, first_op }
+        Self { logs: BTreeMap::new(), last_entries: BTreeMap::new(), empty_log, first_op }
     }
 
     /// The length of a log that ends with `op`.
@@ -34,6 +36,11 @@ impl Entries {
     /// The last operation of `log`.
     pub(super) fn op_of(&self, log: &Log) -> OpNumber {
         self.first_op.plus(log.length())
+    }
+
+    /// The real entry with which `log` ends. `None` if it is empty.
+    pub(super) fn last_of(&self, log: &Log) -> Option<&EntryId> {
+        self.last_entries.get(log)
     }
 
     pub(super) fn contains(&self, header: &Header) -> bool {
@@ -82,6 +89,7 @@ impl Entries {
             return mismatch(format!("Prepare({log:?})"), rule);
         }
         self.logs.insert(header.checksum, log.clone());
+        self.last_entries.insert(log.clone(), EntryId::of(header));
         Ok(log)
     }
 }

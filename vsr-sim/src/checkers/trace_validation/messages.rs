@@ -2,6 +2,7 @@
 
 use vsr_core::header::Header;
 use vsr_core::message::{Command, DoViewChange, Message};
+use vsr_core::number::OpNumber;
 use vsr_spec::{Refusal, Standing};
 
 use super::{TraceValidator, Validated, mismatch};
@@ -65,9 +66,11 @@ impl TraceValidator {
                     "A replica announces only entries that were committed in its view or before.",
                 )
             }
+            Command::CommitOk(_) => {
+                require(is_normal, "A replica answers heartbeats only in normal operation.")
+            }
             // The specification has no counterpart for these. Their effects show in the state.
-            Command::CommitOk(_)
-            | Command::Recovery(_)
+            Command::Recovery(_)
             | Command::RecoveryResponse(_)
             | Command::Remove(_)
             | Command::StartViewChange
@@ -81,6 +84,14 @@ impl TraceValidator {
             | Command::Checkpoint(_)
             | Command::Forward(_) => Ok(()),
         }
+    }
+
+    /// Checks a reply to a client that shows the result of `op`.
+    pub(super) fn check_reply(&self, op: OpNumber) -> Validated {
+        if self.entries.length(op) <= self.spec.committed_log().length() {
+            return Ok(());
+        }
+        mismatch(format!("Reply to {op}"), "A replica replies only to committed entries.")
     }
 
     fn is_truthful(&self, promise: &DoViewChange, me: &vsr_spec::Replica) -> Validated<bool> {
@@ -107,10 +118,21 @@ fn check_sender(message: &Message, me: &vsr_spec::Replica) -> Validated {
     )
 }
 
-/// Checks a message of a replica whose state has no counterpart in the specification.
+/// Checks a message of a replica that is still reading its disk.
 pub(super) fn refuse_vote(message: &Message) -> Validated {
-    let rule = "A replica does not vote while it starts, or on an old copy of its disk.";
-    require(!is_vote(&message.command), message, rule)
+    require(!is_vote(&message.command), message, "A replica does not vote while it starts.")
+}
+
+pub(super) fn refuse_on_old_copy(message: &Message) -> Validated {
+    let takes_part = is_vote(&message.command)
+        || matches!(
+            message.command,
+            Command::Prepare(_)
+                | Command::Commit(_)
+                | Command::RecoveryResponse(_)
+                | Command::Join(_)
+        );
+    require(!takes_part, message, "An old copy of a disk takes part only under a new identity.")
 }
 
 pub(super) fn refuse_after_halt(message: &Message) -> Validated {

@@ -5,24 +5,30 @@
 //! performs them. The run fails if the specification refuses one, or if the replica has sent a
 //! message that its new state does not allow. etcd checks its Raft library in the same way.
 //!
-//! The state is what the replica reports as durable. Other checkers compare that with its disk.
+//! The state is what the replica reports as durable, and its disk must really have that log. Of the
+//! specification's messages, a replica may count only those that have reached it.
 
 mod actions;
 mod entries;
 mod messages;
+mod received;
+
+use std::collections::BTreeMap;
 
 use protosim_engine::engine::Time;
 use vsr_core::Replica;
 use vsr_core::configuration::Configuration;
 use vsr_core::io::{Halt, Status};
-use vsr_core::message::Message;
+use vsr_core::message::{ClientMessage, Message};
 use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};
 use vsr_core::state_machine::StateMachine;
 use vsr_core::superblock::Superblock;
-use vsr_spec::{Action, Cluster, Refusal, Voter};
+use vsr_core::wire::Frame;
+use vsr_spec::{Action, Cluster, Messages, Refusal, View, Voter};
 
 use self::entries::Entries;
-use super::{Finding, FindingKind};
+use super::ground_truth::Disk;
+use super::{Checkers, Finding, FindingKind};
 use crate::cluster::bootstrap::FIRST_DISKS;
 
 /// The specification's side of one run.
@@ -38,6 +44,10 @@ pub struct TraceValidator {
 struct Process {
     /// The messages of its current step.
     sent: Vec<Message>,
+    /// The last operation that it has replied to in this step.
+    replied: OpNumber,
+    /// The messages that have reached it or an earlier process, for its current view and later ones.
+    received: BTreeMap<View, Messages>,
     /// Its numbers after the last step. Most steps change none of them.
     numbers: Option<(u64, [OpNumber; 4])>,
     /// Whether it has replaced an earlier process, and the specification does not know that yet.
@@ -93,9 +103,18 @@ impl TraceValidator {
         Self { spec, entries, processes: Default::default() }
     }
 
-    /// A replica sends a message in its current step.
-    pub fn message_sent(&mut self, message: &Message) {
-        self.processes[message.from.index()].sent.push(message.clone());
+    /// A node sends a frame in its current step.
+    pub fn frame_sent(&mut self, frame: &Frame) {
+        match frame {
+            Frame::Message(message) => {
+                self.processes[message.from.index()].sent.push(message.clone());
+            }
+            Frame::ClientMessage(ClientMessage::Reply(reply) | ClientMessage::ReadReply(reply)) => {
+                let replied = &mut self.processes[reply.from.index()].replied;
+                *replied = reply.op.max(*replied);
+            }
+            Frame::ClientMessage(_) | Frame::Request(_) => {}
+        }
     }
 
     /// The process of a replica has crashed.
@@ -105,26 +124,33 @@ impl TraceValidator {
         process.has_halted = false;
     }
 
-    /// Validates the step that `replica` has just made. If its disk `is_old_copy`, the replica has no
-    /// counterpart in the specification until it takes a new identity, and must not vote.
-    pub fn step_ended<S: StateMachine>(
+    /// Validates the step that `replica` has just made. The `checkers` know its disk.
+    pub fn step_ended<S: StateMachine, R: StateMachine>(
         &mut self,
         now: Time,
         replica: &Replica<S>,
-        is_old_copy: bool,
+        checkers: &Checkers<R>,
     ) -> Option<Finding> {
-        let mut sent = std::mem::take(&mut self.processes[replica.me().index()].sent);
-        let validated = if is_old_copy {
-            sent.iter().try_for_each(messages::refuse_vote)
+        let me = replica.me();
+        let mut sent = std::mem::take(&mut self.processes[me.index()].sent);
+        let validated = if replica.superblock().is_some_and(|it| checkers.is_old_copy(me, it.disk))
+        {
+            // It has no counterpart in the specification until it takes a new identity.
+            sent.iter().try_for_each(messages::refuse_on_old_copy)
         } else {
-            self.validate(replica, &sent)
+            self.validate(replica, checkers.disk(me), &sent)
         };
         sent.clear();
         self.processes[replica.me().index()].sent = sent;
         Some(self.finding(now, replica.me(), &*validated.err()?))
     }
 
-    fn validate<S: StateMachine>(&mut self, replica: &Replica<S>, sent: &[Message]) -> Validated {
+    fn validate<S: StateMachine>(
+        &mut self,
+        replica: &Replica<S>,
+        disk: &Disk,
+        sent: &[Message],
+    ) -> Validated {
         let me = replica.me().index();
         if std::mem::replace(&mut self.processes[me].has_halted, replica.halted().is_some()) {
             return sent.iter().try_for_each(messages::refuse_after_halt);
@@ -139,8 +165,10 @@ impl TraceValidator {
             self.perform(me, &Action::Restart)?;
         }
         if before != numbers || !sent.is_empty() {
-            self.follow(replica, stored, sent)?;
+            self.follow(replica, stored, disk, sent)?;
         }
+        let replied = std::mem::take(&mut self.processes[me].replied);
+        self.check_reply(replied)?;
         sent.iter().try_for_each(|message| self.check_message(message))?;
         if matches!(replica.halted(), Some(Halt::Removed | Halt::Replaced)) {
             self.perform(me, &Action::Leave)?;
@@ -149,7 +177,7 @@ impl TraceValidator {
     }
 
     fn perform(&mut self, me: usize, action: &Action) -> Validated {
-        self.spec.step(me, action).or_else(|rule| mismatch(format!("{action:?}"), rule))
+        self.step(me, action).or_else(|rule| mismatch(format!("{action:?}"), rule))
     }
 
     fn finding(&self, now: Time, replica: ReplicaIndex, mismatch: &Mismatch) -> Finding {
