@@ -96,8 +96,8 @@
 //! - `view_change`, `log_selection`, `log_install`: votes, and the log of a new view (section 4.2).
 //! - `distrust`: a start on a disk that may be an old copy (section 4.3).
 //! - `recovery`, `log_recovery`, `disk_reads`, `corruption`: restarts, and corrupt entries.
-//! - `repair`, `checkpoint`, `state_transfer`: fetching entries, and taking and fetching
-//!   checkpoints.
+//! - `fetch`, `repair`, `checkpoint`, `state_transfer`: whom to ask for missing data, fetching
+//!   entries, and taking and fetching checkpoints.
 //! - `identity`, `membership`, `fork`: the bootstrap, changes of members, and forked logs.
 //! - `read`, `clocks`, `sessions`: reads without the log, cluster time, and the reuse of sessions.
 //! - `handover`, `stall`: a primary that is about to stop, and a hung disk.

@@ -181,18 +181,20 @@ impl Cluster {
     }
 
     /// As [`Cluster::step`], for a replica that has `received` only some of the acknowledgements,
-    /// promises and requests to join of its view. Its own ones are added to those.
+    /// promises and requests to join of its view. A replica always has its own messages, so this
+    /// adds them to `received`.
     ///
     /// # Errors
     ///
     /// When the protocol does not allow the action with these messages.
-    pub fn step_after(
+    pub fn step_with_received(
         &mut self,
         index: usize,
         action: &Action,
         received: &mut Messages,
     ) -> Result<(), Refusal> {
         let view = self.replicas[index].view;
+        // The step sees `received` in the place of the network, which is put back afterwards.
         let mut exchange = |cluster: &mut Self| {
             let sent = Arc::make_mut(cluster.network.entry(view).or_default());
             swap(&mut sent.acknowledgements, &mut received.acknowledgements);

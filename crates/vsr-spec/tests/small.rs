@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use vsr_spec::{Action, Bounds, Cluster, Entry, Standing, State, Voter};
+use vsr_spec::{Action, Bounds, Cluster, Entry, Messages, Standing, State, Voter};
 
 fn founded(size: usize, members: usize) -> Cluster {
     Cluster::founded(size, (0..members).map(|replica| Voter { replica, disk: 0 }).collect())
@@ -38,6 +38,25 @@ fn cluster_that_has_lost_two_of_three_disks_need_not_recover() {
     cluster.step(2, &Action::ReplaceDisk(1)).unwrap();
     assert_eq!(cluster.cores().count(), 0);
     assert!(!cluster.recovers());
+}
+
+#[test]
+fn primary_counts_only_the_acknowledgements_that_it_has_received() {
+    let mut cluster = founded(3, 3);
+    let log = cluster.committed_log().with(0, Entry::Request(0));
+    cluster.step(0, &Action::Prepare(log.clone())).unwrap();
+    cluster.step(0, &Action::Append(log.clone())).unwrap();
+    cluster.step(1, &Action::Append(log.clone())).unwrap();
+
+    let before = cluster.clone();
+    let commit = Action::Commit(log.clone());
+    let mut received = Messages::default();
+    assert!(cluster.step_with_received(0, &commit, &mut received).is_err());
+    assert_eq!(cluster, before);
+
+    received.acknowledgements.insert(cluster.replica(1).voter, log.clone());
+    cluster.step_with_received(0, &commit, &mut received).unwrap();
+    assert!(cluster.is_committed(&log));
 }
 
 #[test]

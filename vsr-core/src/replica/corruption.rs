@@ -122,9 +122,17 @@ impl<S: StateMachine> Replica<S> {
 
     /// Requests corrupt entries, and the state if it is corrupt.
     pub(super) fn request_corrupt(&mut self, to: ReplicaIndex, effects: &mut Effects) {
+        self.request_corrupt_entries(to, effects);
+        self.request_corrupt_state(to, effects);
+    }
+
+    pub(super) fn request_corrupt_entries(&self, to: ReplicaIndex, effects: &mut Effects) {
         for (op, checksum) in self.journal.wanted().take(REQUESTED_MAX) {
             self.send(to, Command::GetPrepare(GetPrepare { op, checksum }), effects);
         }
+    }
+
+    pub(super) fn request_corrupt_state(&mut self, to: ReplicaIndex, effects: &mut Effects) {
         if self.checkpoints.is_corrupt() && self.transfer.is_none() {
             self.request_checkpoint(to, effects);
         }
@@ -141,6 +149,7 @@ impl<S: StateMachine> Replica<S> {
     ) {
         let op = entry.header().op;
         effects.event(Event::CorruptionRepaired { op });
+        self.note_log_from(from);
         self.note_install_progress();
         self.timers.forget_attempts(Timeout::Repair);
         let (before, parent) = (op.minus(1), entry.header().parent);

@@ -1,4 +1,4 @@
-//! Decides whom a replica asks for the data that it lacks, and repeats the requests after a timeout.
+//! Decides whom a replica asks for missing data, and repeats the requests after a timeout.
 //!
 //! The request depends on how much the replica knows:
 //!
@@ -8,7 +8,7 @@
 //! | the checksum of an entry | `GetHeaders`, `GetPrepare` | [`log_install`](super::log_install), [`corruption`](super::corruption) |
 //! | that no log has the entry any more | `GetCheckpoint` | [`state_transfer`](super::state_transfer) |
 //!
-//! One rule chooses the receiver of all requests for the log. After a state transfer, it is the
+//! One rule chooses the receiver of a request for the log. After a state transfer, it is the
 //! [`LogSource`], until the replica has caught up or the source seems to be down. Otherwise the
 //! replica goes on asking whoever has replied last, and tries a random peer after each timeout.
 
@@ -19,7 +19,7 @@ use crate::number::{OpNumber, ReplicaIndex};
 use crate::state_machine::StateMachine;
 use crate::timeout::Timeout;
 
-/// The number of consecutive requests without a reply after which a [`LogSource`] seems to be down.
+/// The number of consecutive attempts without a reply after which a [`LogSource`] seems to be down.
 const UNANSWERED_MAX: u32 = 6;
 
 /// The replica that supplied the last checkpoint. It keeps the log after it for this replica: see
@@ -29,7 +29,7 @@ pub(super) struct LogSource {
     replica: ReplicaIndex,
     /// The operation of that checkpoint.
     checkpoint: OpNumber,
-    /// The number of requests since its last reply.
+    /// The number of attempts since its last reply: see [`Replica::begin_attempt`].
     unanswered: u32,
     /// Whether this replica has asked for a later checkpoint since.
     pub(super) is_insufficient: bool,
@@ -59,14 +59,17 @@ impl<S: StateMachine> Replica<S> {
         }
         let lacks_log = self.lacks_log() && !self.relies_on_transfer();
         if (lacks_log || self.is_incomplete())
-            && let Some(peer) = self.next_peer()
+            && let Some(peer) = self.begin_attempt()
         {
             match self.status() {
-                Status::Normal if lacks_log => self.request_state_again(peer, effects),
+                Status::Normal if lacks_log => self.probe_state(peer, effects),
                 Status::ViewChange if lacks_log => self.request_install_again(peer, effects),
                 Status::Normal | Status::ViewChange | Status::Recovering => {}
             }
-            self.request_corrupt(peer, effects);
+            self.request_corrupt_entries(peer, effects);
+            if !lacks_checkpoint {
+                self.request_corrupt_state(peer, effects);
+            }
         }
         if lacks_checkpoint || lacks_log || self.is_incomplete() {
             self.timers.back_off(Timeout::Repair, self.now);
@@ -87,8 +90,9 @@ impl<S: StateMachine> Replica<S> {
         self.log_source.map_or(supplier, |source| source.replica)
     }
 
-    /// The receiver of a request that follows no reply. `None` in a cluster of one.
-    pub(super) fn next_peer(&mut self) -> Option<ReplicaIndex> {
+    /// Chooses the receiver of requests that follow no reply, and gives up a source that has been
+    /// silent for too many such attempts. `None` in a cluster of one.
+    pub(super) fn begin_attempt(&mut self) -> Option<ReplicaIndex> {
         let is_asked = !self.awaits_own_disk();
         if let Some(source) = &mut self.log_source {
             source.unanswered += u32::from(is_asked);
@@ -134,8 +138,9 @@ impl<S: StateMachine> Replica<S> {
     /// Whether the replica requests no log now, because it writes a fetched checkpoint or the log
     /// of a view. A source that sends nothing is not silent then.
     fn awaits_own_disk(&self) -> bool {
+        let has_corrupt_entries = self.journal.wanted().next().is_some();
         self.checkpoints.is_writing_fetched()
-            || self.install.as_ref().is_some_and(Install::awaits_disk)
+            || self.install.as_ref().is_some_and(Install::awaits_disk) && !has_corrupt_entries
     }
 
     /// Whether another replica than `from` is about to supply the log after a fetched checkpoint.

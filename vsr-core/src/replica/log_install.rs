@@ -153,7 +153,7 @@ impl<S: StateMachine> Replica<S> {
         self.timers.stop(Timeout::ResendDoViewChange);
         self.timers.start(Timeout::Repair, self.now);
         if self.is_incomplete()
-            && let Some(peer) = self.install_peer().or_else(|| self.next_peer())
+            && let Some(peer) = self.install_peer().or_else(|| self.begin_attempt())
         {
             self.request_corrupt(peer, effects);
         }
@@ -302,7 +302,8 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// The receiver of the next request. `None` for a primary that has selected its own log.
+    /// The receiver of the next request. `None` if that would be this replica, which has selected
+    /// its own log.
     fn install_peer(&self) -> Option<ReplicaIndex> {
         let supplier = self.install.as_ref().expect("an installation is active").supplier;
         Some(self.peer_after(supplier)).filter(|peer| *peer != self.me)

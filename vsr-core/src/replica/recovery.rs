@@ -188,7 +188,7 @@ impl<S: StateMachine> Replica<S> {
                 self.become_backup();
                 self.request_head(effects);
                 if self.is_incomplete() {
-                    if let Some(peer) = self.next_peer() {
+                    if let Some(peer) = self.begin_attempt() {
                         self.request_corrupt(peer, effects);
                     }
                     self.timers.start(Timeout::Repair, self.now);

@@ -24,9 +24,9 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn request_missing(&mut self, effects: &mut Effects) {
         if self.has_gap() && self.transfer.is_none() && !self.journal.is_full() {
             if self.backup.requested <= self.journal.op()
-                && let Some(peer) = self.next_peer()
+                && let Some(peer) = self.begin_attempt()
             {
-                self.request_state_again(peer, effects);
+                self.probe_state(peer, effects);
             }
             self.timers.ensure(Timeout::Repair, self.now);
         }
@@ -46,7 +46,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Requests the entries after the head. Every normal replica of this view can have them. The
     /// receiver may be down, so it gets a single request, and its reply opens the window.
-    pub(super) fn request_state_again(&mut self, to: ReplicaIndex, effects: &mut Effects) {
+    pub(super) fn probe_state(&mut self, to: ReplicaIndex, effects: &mut Effects) {
         let op = self.journal.op();
         self.backup.requested = op.plus(ENTRIES_MAX);
         self.send(to, Command::GetState(GetState { op }), effects);

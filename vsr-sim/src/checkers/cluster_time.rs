@@ -1,12 +1,12 @@
 //! One wrong clock does not move the time of the log.
 //!
-//! The rule: **a new timestamp is a median of the clocks that its primary has just heard**, including
-//! its own. At least half of those have shown that time or an earlier one. More than half have shown
-//! that time or a later one, unless an earlier entry was as far ahead.
+//! The rule: **a new timestamp is a median of the clocks that its primary has heard last**,
+//! including its own. At least half of those have shown that time or an earlier one. More than half
+//! have shown that time or a later one, unless an earlier entry was as far ahead.
 //!
-//! The checker cannot know which reading the primary has used. So it counts each clock of the cluster
-//! that has ever been that far ahead or behind, and allows for the drift of the monotonic clocks and
-//! for the delay of messages.
+//! The checker cannot know which reading the primary has used. So it counts each clock of the
+//! cluster that has ever been that far ahead or behind, and allows for the drift of the monotonic
+//! clocks and for the delay of messages.
 //!
 //! A read without the log gets a time too, by which a service decides whether a lease or a key has
 //! expired. That time has the same lower bound, and is not before the last executed operation. A
@@ -33,7 +33,7 @@ const READ_TIME: Property =
 /// The latest time that a primary takes from clocks: the year 2262.
 const LATEST: i128 = 1 << 63;
 
-/// A message of the last second shows a clock that the primary must use.
+/// A primary must use each clock that it has heard at most this long before its last message.
 const RECENT_NS: u64 = 1_000_000_000;
 
 /// Each entry is a nanosecond later than its parent, whatever the clocks show.
@@ -51,13 +51,16 @@ struct Machine {
     /// When this process last heard each replica, and the longest delay of a message to it.
     heard: [Option<Time>; 7],
     delay_ns: u64,
+    /// When any message last reached it, even one that it may have ignored.
+    last_message: Time,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct ClusterTime {
     machines: [Machine; 7],
-    /// The greatest offset that an entry has had, as far as the clocks explain it.
-    reached: Option<i128>,
+    /// The greatest offset that an entry has had, without the allowance for drift. The time of the
+    /// log never goes back, so later entries may have it too.
+    offset_max: Option<i128>,
     /// The replicas that any log has removed. A primary may ignore their clocks.
     removed: ReplicaSet,
 }
@@ -72,7 +75,8 @@ impl ClusterTime {
     fn medians(&self, step: &StepEnded, members: ReplicaSet) -> (i128, i128) {
         let own = &self.machines[step.replica.index()];
         let heard = members.iter().filter_map(|it| own.heard[it.index()]);
-        let clocks = 1 + heard.filter(|at| step.now.since(*at).as_ns() <= RECENT_NS).count();
+        let clocks =
+            1 + heard.filter(|at| own.last_message.since(*at).as_ns() <= RECENT_NS).count();
         let (mut lows, mut highs): (Vec<_>, Vec<_>) =
             self.machines.iter().filter_map(|it| it.wall).unzip();
         lows.sort_unstable();
@@ -100,8 +104,8 @@ impl ClusterTime {
         let header = step.prepared?;
         let offset = i128::from(header.timestamp) - i128::from(step.now.as_ns());
         let (least, most) = self.medians(step, members_around(facts, &header));
-        let most = self.reached.map_or(most, |reached| reached.max(most));
-        self.reached = self.reached.max(Some(offset.min(most)));
+        let most = self.offset_max.map_or(most, |earlier| earlier.max(most));
+        self.offset_max = self.offset_max.max(Some(offset.min(most)));
         let allowed = least - self.drift()..=most + self.drift();
         if allowed.contains(&offset) {
             return None;
@@ -130,6 +134,7 @@ impl Checker for ClusterTime {
     fn message_delivered(&mut self, facts: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
         let Delivered { to, message, sent } = *delivered;
         let machine = &mut self.machines[to.index()];
+        machine.last_message = facts.now;
         machine.delay_ns = machine.delay_ns.max(facts.now.since(sent).as_ns());
         // A replica that has sent nothing may still read its disk, and ignore the message. So does
         // an initial member that has another root.

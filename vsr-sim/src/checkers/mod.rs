@@ -1,9 +1,10 @@
 //! The properties that every run must have, one per file.
 //!
 //! Checkers judge by ground truth: packets, replies, disk bytes and calls of the replicated
-//! service. Events that a replica emits about itself are no evidence for them. Only the additional
-//! rules in [`steps`] read those too. The rules of the protocol itself are in the specification, with
-//! which [`trace_validation`] compares each step.
+//! service. Events that a replica emits about itself are no evidence for them, except for the
+//! additional rules in [`steps`], and to tell [`cluster_time`] when an entry gets its time. The
+//! rules of the protocol itself are in the specification, with which [`trace_validation`] compares
+//! each step.
 //!
 //! The checkers in [`cost`] are heuristics, and their findings have a kind of their own.
 //!

@@ -51,6 +51,7 @@ pub(super) fn is_recoverable(
     let base = base.unwrap_or_default();
     let named = members().map(|member| disk(facts, member).superblock().checkpoint_op()).max();
     let end = named.unwrap_or_default().max(base).get() + slots;
+    let log_view = members().map(|member| disk(facts, member).superblock().log_view).max();
     let ops = (base.next().get()..=end).map(OpNumber::new);
     let hidden: Vec<Range<u64>> = members()
         .map(|member| {
@@ -72,8 +73,12 @@ pub(super) fn is_recoverable(
         };
         let copies: Vec<_> = members().zip(&hidden).map(copy).collect();
         // A view change executes nothing, so it makes no room with a new checkpoint.
-        let lacks_room =
-            op > base.plus(slots) && copies.iter().any(|(_, copy)| matches!(copy, Copy::Intact(_)));
+        let is_in_log = |(view, copy): &(ViewNumber, Copy)| {
+            Some(*view) == log_view && !matches!(copy, Copy::Nack)
+        };
+        let lacks_room = op > base.plus(slots)
+            && copies.iter().any(is_in_log)
+            && copies.iter().any(|(_, copy)| matches!(copy, Copy::Intact(_)));
         !lacks_room && is_settled(facts, op, &copies)
     })
 }

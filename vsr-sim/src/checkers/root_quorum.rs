@@ -1,9 +1,7 @@
-//! A log gets its first operation only after a quorum has its root. Until then, others may found the
-//! cluster with another root.
+//! A log gets its first operation only after a quorum has its root. Until then, others may found
+//! the cluster with another root.
 
-use vsr_core::header::Header;
 use vsr_core::message::{Command, Message};
-use vsr_core::number::ReplicaIndex;
 
 use super::checker::{Checker, Judgement};
 use super::ground_truth::GroundTruth;
@@ -18,23 +16,22 @@ pub(super) struct RootQuorum;
 impl Checker for RootQuorum {
     fn message_sent(&mut self, facts: &GroundTruth, message: &Message) -> Judgement {
         let Command::Prepare(prepare) = &message.command else { return None };
-        refuse_uncertain_root(facts, message.from, prepare.entry.header())
+        let header = prepare.entry.header();
+        if header.op.get() != 1 || facts.log.newest().1.get() > 0 {
+            return None;
+        }
+        let holders = facts.those(|replica| {
+            let disk = facts.voting_disk(replica);
+            !disk.superblock().is_new
+                && disk.root().is_none_or(|root| root.checksum == header.parent)
+        });
+        (!facts.quorums().is_replication_quorum(holders)).then(|| {
+            let from = message.from;
+            let count = holders.count();
+            let evidence = format!("{from} prepares op1, and {count} disks have its root");
+            facts.finding(&ROOT_QUORUM, "Prepare", &evidence)
+        })
     }
-}
-
-/// Judges a message with `head`, which may be the first operation of the cluster.
-fn refuse_uncertain_root(facts: &GroundTruth, from: ReplicaIndex, head: &Header) -> Judgement {
-    if head.op.get() != 1 || facts.log.newest().1.get() > 0 {
-        return None;
-    }
-    let holders = facts.those(|replica| {
-        let disk = facts.voting_disk(replica);
-        !disk.superblock().is_new && disk.root().is_none_or(|root| root.checksum == head.parent)
-    });
-    (!facts.quorums().is_replication_quorum(holders)).then(|| {
-        let evidence = format!("{from} prepares op1, and {} disks have its root", holders.count());
-        facts.finding(&ROOT_QUORUM, "Prepare", &evidence)
-    })
 }
 
 #[cfg(test)]

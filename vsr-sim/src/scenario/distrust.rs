@@ -25,6 +25,7 @@ impl Run<'_> {
             return;
         }
         self.trust_good_disks();
+        // A replica that is about to be removed may stop before the others have voted with it.
         let stays = |node: &NodeIndex| !self.is_joining(*node) && !self.is_leaving(*node);
         if self.can_make_progress(NodeIndex::first(cluster.replicas).filter(stays).collect()) {
             return;

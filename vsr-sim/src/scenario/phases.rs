@@ -8,6 +8,7 @@ use vsr_core::quorum::ReplicaSet;
 
 use super::cost::comparison::{Comparison, Cost};
 use super::livelock::LastResult;
+use super::progress::Obstacle;
 use super::{Scenario, Watched};
 use crate::checkers::Environment;
 use crate::cluster::monitor::Monitor;
@@ -67,8 +68,8 @@ impl<'a> Run<'a> {
         self.salvage(service, "salvage after faults")?;
         self.check_gauges(service)?;
         self.vouch_for_disks();
-        let healing = self.heal();
-        if let Some(obstacle) = self.excuse()? {
+        let healing = self.heal()?;
+        if let Some(obstacle) = self.excuse() {
             return self.run_without_progress(obstacle);
         }
         self.load()?;
@@ -111,13 +112,26 @@ impl<'a> Run<'a> {
 
     /// Stops the faults and heals a random quorum of replicas. All other replicas stay broken:
     /// isolated, unable to receive, or unable to send.
-    fn heal(&mut self) -> Healing {
-        let (replicas, seed) = (self.driver.scenario.cluster.replicas, self.driver.seed());
+    fn heal(&mut self) -> Result<Healing, Ended> {
+        let replicas = self.driver.scenario.cluster.replicas;
         self.is_healed = true;
         self.core = self.draw_core();
-        let healing = Healing::new(replicas, self.core).with_one_way_cuts(seed);
-        self.driver.heal(&healing);
-        healing
+        loop {
+            let healing = Healing::new(replicas, self.core).with_one_way_cuts(self.driver.seed());
+            self.driver.heal(&healing);
+            if self.may_cause(Obstacle::TooFewVotes) {
+                self.wait_for_starting_replicas()?;
+            }
+            if self.excuse().is_none() {
+                return Ok(healing);
+            }
+            // A start may recover less than the disk seemed to have, and then needs other replicas.
+            let larger = self.core.union(self.draw_core());
+            if larger == self.core {
+                return Ok(healing);
+            }
+            self.core = larger;
+        }
     }
 
     fn draw_core(&self) -> NodeSet {

@@ -3,9 +3,9 @@
 //! There is one rule: **replicas must make progress if a view change among them can succeed.** That
 //! takes a quorum of votes, and disks from which the voters can recover the log.
 //!
-//! A run heals a random quorum, and adds replicas until the rule holds. If it does not even hold for
-//! all of them, the run checks only safety from then on, and says why. That needs a scenario whose
-//! faults may be fatal. In any other one, the replicas must have done the damage themselves.
+//! A run heals a random quorum, and adds replicas until the rule holds. If it does not even hold
+//! for all of them, the run checks only safety from then on, and says why. But only faults that may
+//! be fatal excuse a cluster. Otherwise the replicas have done the damage, and the run fails.
 
 use vsr_core::header::{HEADER_SIZE, Header};
 use vsr_core::io::{Halt, Status, Zone};
@@ -21,7 +21,7 @@ use protosim_disk::SECTOR_SIZE;
 use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 use protosim_engine::run::Ended;
 
-/// How long a cluster that may be stuck runs after the faults have stopped, in view change timeouts.
+/// How long a cluster that may be stuck runs without faults, in view change timeouts.
 const WATCHED_TIMEOUTS: u64 = 12;
 
 /// More operations than the clients of a run request after the faults have stopped.
@@ -40,13 +40,24 @@ impl Run<'_> {
         self.obstacle(replicas).is_none()
     }
 
-    /// Why the healed core need not make progress, if it need not.
-    pub(super) fn excuse(&mut self) -> Result<Option<Obstacle>, Ended> {
+    /// Why the healed core cannot make progress, if the faults of the scenario can explain that.
+    pub(super) fn excuse(&self) -> Option<Obstacle> {
+        self.obstacle(self.core).filter(|obstacle| self.may_cause(*obstacle))
+    }
+
+    /// Whether the faults of the scenario are severe enough for this obstacle.
+    pub(super) fn may_cause(&self, obstacle: Obstacle) -> bool {
         let scenario = self.driver.scenario;
-        if scenario.budget.is_within() && scenario.cluster.distrust.is_none() {
-            return Ok(None);
+        match obstacle {
+            Obstacle::TooFewVotes => {
+                !scenario.budget.is_within() || scenario.cluster.distrust.is_some()
+            }
+            Obstacle::DataLost => !scenario.budget.is_within(),
         }
-        // Only a replica that has read its disk knows where its log ends.
+    }
+
+    /// Runs until the core has read its disks. Only then does a replica know where its log ends.
+    pub(super) fn wait_for_starting_replicas(&mut self) -> Result<(), Ended> {
         let is_starting = |run: &Self, node| {
             let replica = run.replica(node).map(ReplicaNode::replica);
             replica.is_some_and(|it| it.status() == Status::Recovering && it.halted().is_none())
@@ -56,7 +67,7 @@ impl Run<'_> {
         {
             self.look_on()?;
         }
-        Ok(self.obstacle(self.core))
+        Ok(())
     }
 
     fn watched_time(&self) -> Span {

@@ -102,8 +102,8 @@ impl Runner {
     /// 20,000.
     ///
     /// `operations_kept` operations, and two laps of the log, stay before the oldest checkpoint on
-    /// any disk. Verdicts don't change: if pruned history is needed, or a property is violated, the
-    /// run is repeated without pruning.
+    /// any disk. If pruned history is needed, or a property is violated, the run is repeated
+    /// without pruning. Trace validation needs the whole log, so a pruned run goes without it.
     pub const fn prune_from(&mut self, requests: u32, operations_kept: u64) {
         self.pruning = Pruning { requests, operations_kept };
     }

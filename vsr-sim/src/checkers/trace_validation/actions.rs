@@ -51,6 +51,7 @@ impl TraceValidator {
         self.follow_views(me, &stored)?;
         if std::mem::take(&mut self.processes[me].has_restarted) {
             self.perform(me, &Action::Restart)?;
+            self.processes[me].received.clear();
         }
         if !superblock.is_joining && self.spec.replica(me).standing == Standing::Joining {
             self.perform(me, &Action::BecomeMember)?;
@@ -189,17 +190,23 @@ impl TraceValidator {
         if !own.log.contains(log) {
             return self.perform(me, &Action::LoadCheckpoint(log.clone()));
         }
+        let reason = self.reason_to_truncate(me, log).unwrap_or_else(|| log.clone());
+        self.perform(me, &Action::Truncate(reason))
+    }
+
+    /// A log of its new view that allows a replica to keep only `log`.
+    pub(super) fn reason_to_truncate(&self, me: usize, log: &Log) -> Option<Log> {
+        let own = self.spec.replica(me);
         // A primary truncates its log before anybody knows what it has selected.
         let messages = self.spec.messages(own.view);
         let promised = messages.promises.iter().flat_map(|promise| {
             promise.log.prefixes().take_while(|prefix| prefix.length() > log.length())
         });
-        let mut reasons = Vec::from_iter(messages.logs.last().into_iter().chain(promised).cloned());
-        reasons.retain(|reason| own.log.common_prefix(reason) == log);
-        if reasons.into_iter().any(|reason| self.step(me, &Action::Truncate(reason)).is_ok()) {
-            return Ok(());
-        }
-        self.perform(me, &Action::Truncate(log.clone()))
+        let reasons = messages.logs.last().into_iter().chain(promised).chain([log]);
+        reasons
+            .filter(|reason| own.log.common_prefix(reason) == log)
+            .find(|reason| self.allows(me, &Action::Truncate((*reason).clone())))
+            .cloned()
     }
 
     fn prepare<S: StateMachine>(

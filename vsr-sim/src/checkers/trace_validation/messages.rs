@@ -2,7 +2,6 @@
 
 use vsr_core::header::Header;
 use vsr_core::message::{Command, DoViewChange, Message};
-use vsr_core::number::OpNumber;
 use vsr_spec::{Refusal, Standing};
 
 use super::{TraceValidator, Validated, mismatch};
@@ -66,12 +65,11 @@ impl TraceValidator {
                     "A replica announces only entries that were committed in its view or before.",
                 )
             }
-            Command::CommitOk(_) => {
-                require(is_normal, "A replica answers heartbeats only in normal operation.")
+            Command::CommitOk(_) | Command::RecoveryResponse(_) => {
+                require(is_normal, "A replica confirms its view only in normal operation.")
             }
             // The specification has no counterpart for these. Their effects show in the state.
             Command::Recovery(_)
-            | Command::RecoveryResponse(_)
             | Command::Remove(_)
             | Command::StartViewChange
             | Command::GetView(_)
@@ -86,23 +84,17 @@ impl TraceValidator {
         }
     }
 
-    /// Checks a reply to a client that shows the result of `op`.
-    pub(super) fn check_reply(&self, op: OpNumber) -> Validated {
-        if self.entries.length(op) <= self.spec.committed_log().length() {
-            return Ok(());
-        }
-        mismatch(format!("Reply to {op}"), "A replica replies only to committed entries.")
-    }
-
     fn is_truthful(&self, promise: &DoViewChange, me: &vsr_spec::Replica) -> Validated<bool> {
         let log = self.entries.log_ending_with(&promise.headers)?;
         // A replica that already knows the log of the view may be truncating its own. No primary
         // selects a log after that, so it does no harm to promise the shorter one early.
-        let may_know_log = self.spec.primary(me.view) == me.voter.replica
-            || !self.spec.messages(me.view).logs.is_empty();
+        let knows_log = || {
+            !self.spec.messages(me.view).logs.is_empty()
+                || self.reason_to_truncate(me.voter.replica, &log).is_some()
+        };
         Ok(promise.log_view.get() == me.log_view.unwrap_or(0)
             && me.log.contains(&log)
-            && (may_know_log || me.log.length() <= self.entries.length(promise.reach)))
+            && (me.log.length() <= self.entries.length(promise.reach) || knows_log()))
     }
 }
 
@@ -123,6 +115,8 @@ pub(super) fn refuse_vote(message: &Message) -> Validated {
     require(!is_vote(&message.command), message, "A replica does not vote while it starts.")
 }
 
+/// Checks a message from an old copy of a disk. Its vote would do harm only after further faults,
+/// so the vote itself fails the run.
 pub(super) fn refuse_on_old_copy(message: &Message) -> Validated {
     let takes_part = is_vote(&message.command)
         || matches!(

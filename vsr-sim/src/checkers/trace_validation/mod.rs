@@ -1,14 +1,15 @@
 //! Trace validation: each step of a replica is a sequence of actions that the specification allows.
 //!
 //! The validator runs [`vsr_spec::Cluster`] beside the real cluster. After each step of a replica,
-//! it maps the replica's state to that of the specification, infers the actions that lead there, and
-//! performs them. The run fails if the specification refuses one, or if the replica has sent a
+//! it maps the replica's state to that of the specification, infers the actions that lead there,
+//! and performs them. The run fails if the specification refuses one, or if the replica has sent a
 //! message that its new state does not allow. etcd checks its Raft library in the same way.
 //!
 //! The state is what the replica reports as durable, and its disk must really have that log. Of the
 //! specification's messages, a replica may count only those that have reached it.
 
 mod actions;
+mod answers;
 mod entries;
 mod messages;
 mod received;
@@ -19,13 +20,14 @@ use protosim_engine::engine::Time;
 use vsr_core::Replica;
 use vsr_core::configuration::Configuration;
 use vsr_core::io::{Halt, Status};
-use vsr_core::message::{ClientMessage, Message};
+use vsr_core::message::Message;
 use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};
 use vsr_core::state_machine::StateMachine;
 use vsr_core::superblock::Superblock;
 use vsr_core::wire::Frame;
 use vsr_spec::{Action, Cluster, Messages, Refusal, View, Voter};
 
+use self::answers::Answer;
 use self::entries::Entries;
 use super::ground_truth::Disk;
 use super::{Checkers, Finding, FindingKind};
@@ -42,11 +44,8 @@ pub struct TraceValidator {
 /// What the validator has seen of a replica's process.
 #[derive(Debug, Default)]
 struct Process {
-    /// The messages of its current step.
-    sent: Vec<Message>,
-    /// The last operation that it has replied to in this step.
-    replied: OpNumber,
-    /// The messages that have reached it or an earlier process, for its current view and later ones.
+    output: Output,
+    /// The messages that have reached it, for its current view and later ones.
     received: BTreeMap<View, Messages>,
     /// Its numbers after the last step. Most steps change none of them.
     numbers: Option<(u64, [OpNumber; 4])>,
@@ -54,6 +53,27 @@ struct Process {
     has_restarted: bool,
     /// Whether it has halted in an earlier step.
     has_halted: bool,
+}
+
+/// What a replica has sent in its current step.
+#[derive(Debug, Default)]
+struct Output {
+    messages: Vec<Message>,
+    answers: Vec<Answer>,
+}
+
+impl Output {
+    /// Checks the output of a replica that takes no part in the protocol.
+    fn refuse(&self, check: fn(&Message) -> Validated) -> Validated {
+        self.messages.iter().try_for_each(check)?;
+        answers::refuse_all(&self.answers)
+    }
+
+    /// Keeps the memory for the next step.
+    fn clear(&mut self) {
+        self.messages.clear();
+        self.answers.clear();
+    }
 }
 
 /// A step that the specification does not allow.
@@ -107,13 +127,14 @@ impl TraceValidator {
     pub fn frame_sent(&mut self, frame: &Frame) {
         match frame {
             Frame::Message(message) => {
-                self.processes[message.from.index()].sent.push(message.clone());
+                self.processes[message.from.index()].output.messages.push(message.clone());
             }
-            Frame::ClientMessage(ClientMessage::Reply(reply) | ClientMessage::ReadReply(reply)) => {
-                let replied = &mut self.processes[reply.from.index()].replied;
-                *replied = reply.op.max(*replied);
+            Frame::ClientMessage(message) => {
+                if let Some(answer) = Answer::of(message) {
+                    self.processes[answer.from.index()].output.answers.push(answer);
+                }
             }
-            Frame::ClientMessage(_) | Frame::Request(_) => {}
+            Frame::Request(_) => {}
         }
     }
 
@@ -132,31 +153,37 @@ impl TraceValidator {
         checkers: &Checkers<R>,
     ) -> Option<Finding> {
         let me = replica.me();
-        let mut sent = std::mem::take(&mut self.processes[me.index()].sent);
+        let mut output = std::mem::take(&mut self.processes[me.index()].output);
         let validated = if replica.superblock().is_some_and(|it| checkers.is_old_copy(me, it.disk))
         {
-            // It has no counterpart in the specification until it takes a new identity.
-            sent.iter().try_for_each(messages::refuse_on_old_copy)
+            self.validate_old_copy(&output)
         } else {
-            self.validate(replica, checkers.disk(me), &sent)
+            self.validate(replica, checkers.disk(me), &output)
         };
-        sent.clear();
-        self.processes[replica.me().index()].sent = sent;
-        Some(self.finding(now, replica.me(), &*validated.err()?))
+        output.clear();
+        self.processes[me.index()].output = output;
+        Some(self.finding(now, me, &*validated.err()?))
+    }
+
+    /// An old copy has no counterpart in the specification until it takes a new identity. It may
+    /// follow the log meanwhile, and reply as any backup does.
+    fn validate_old_copy(&self, output: &Output) -> Validated {
+        output.messages.iter().try_for_each(messages::refuse_on_old_copy)?;
+        output.answers.iter().try_for_each(|answer| self.check_result(answer))
     }
 
     fn validate<S: StateMachine>(
         &mut self,
         replica: &Replica<S>,
         disk: &Disk,
-        sent: &[Message],
+        output: &Output,
     ) -> Validated {
         let me = replica.me().index();
         if std::mem::replace(&mut self.processes[me].has_halted, replica.halted().is_some()) {
-            return sent.iter().try_for_each(messages::refuse_after_halt);
+            return output.refuse(messages::refuse_after_halt);
         }
         let stored = replica.superblock().filter(|_| replica.status() != Status::Recovering);
-        let Some(stored) = stored else { return sent.iter().try_for_each(messages::refuse_vote) };
+        let Some(stored) = stored else { return output.refuse(messages::refuse_vote) };
 
         let ops = [replica.op(), replica.durable(), replica.commit_max(), replica.commit()];
         let numbers = Some((stored.sequence, ops));
@@ -164,12 +191,11 @@ impl TraceValidator {
         if self.spec.replica(me).is_stopped {
             self.perform(me, &Action::Restart)?;
         }
-        if before != numbers || !sent.is_empty() {
-            self.follow(replica, stored, disk, sent)?;
+        if before != numbers || !output.messages.is_empty() {
+            self.follow(replica, stored, disk, &output.messages)?;
         }
-        let replied = std::mem::take(&mut self.processes[me].replied);
-        self.check_reply(replied)?;
-        sent.iter().try_for_each(|message| self.check_message(message))?;
+        output.answers.iter().try_for_each(|answer| self.check_answer(answer))?;
+        output.messages.iter().try_for_each(|message| self.check_message(message))?;
         if matches!(replica.halted(), Some(Halt::Removed | Halt::Replaced)) {
             self.perform(me, &Action::Leave)?;
         }

@@ -1,7 +1,7 @@
-//! Lets a replica count only the acknowledgements, promises and requests to join that have reached it.
+//! Lets a replica count only the acknowledgements, promises and requests to join that reached it.
 //!
-//! A primary that counts the wrong replies usually commits an entry that a quorum has anyway. With the
-//! whole network, the specification would allow that.
+//! A primary that counts the wrong replies usually commits an entry that a quorum has anyway. With
+//! the whole network, the specification would allow that.
 
 use vsr_core::message::{Command, Message};
 use vsr_core::number::ReplicaIndex;
@@ -24,9 +24,13 @@ impl TraceValidator {
             && received.acknowledgements.get(&from).is_none_or(|known| *known < log)
         {
             received.acknowledgements.insert(from, log);
-        } else if let Command::DoViewChange(_) = &message.command {
+        } else if let Command::DoViewChange(promise) = &message.command
+            && let Ok(log) = self.entries.log_ending_with(&promise.headers)
+        {
             // The specification's promise also has the entries that corruption hides.
-            received.promises.extend(sent.promises.iter().filter(|it| it.from == from).cloned());
+            let matching =
+                sent.promises.iter().filter(|it| it.from == from && it.log.contains(&log));
+            received.promises.extend(matching.cloned());
         } else if let Command::Join(_) = &message.command {
             received.joins.extend(sent.joins.get(&from));
         }
@@ -37,6 +41,13 @@ impl TraceValidator {
         let view = self.spec.replica(me).view;
         let received = &mut self.processes[me].received;
         received.retain(|of, _| *of >= view);
-        self.spec.step_after(me, action, received.entry(view).or_default())
+        self.spec.step_with_received(me, action, received.entry(view).or_default())
+    }
+
+    /// Whether the specification would allow an action now.
+    pub(super) fn allows(&self, me: usize, action: &Action) -> bool {
+        let view = self.spec.replica(me).view;
+        let mut received = self.processes[me].received.get(&view).cloned().unwrap_or_default();
+        self.spec.clone().step_with_received(me, action, &mut received).is_ok()
     }
 }
