@@ -489,7 +489,10 @@ impl<S: StateMachine> Replica<S> {
             Command::Recovery(nonce) => self.on_recovery((from, disk), nonce, effects),
             Command::RecoveryResponse(reply) => self.on_recovery_response(from, reply, effects),
             Command::Remove(removal) => self.on_removal(from, view, removal, effects),
-            Command::StartViewChange => self.on_start_view_change(from, view, effects),
+            Command::StartViewChange => {
+                self.on_start_view_change(from, view, effects);
+                self.follow_voter((from, disk), view, effects);
+            }
             Command::DoViewChange(promise) => self.on_do_view_change(from, view, promise, effects),
             Command::StartView(start) => self.on_start_view(from, view, &start, effects),
             Command::GetView(get_view) => self.on_get_view(from, get_view, effects),

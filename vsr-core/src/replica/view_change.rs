@@ -19,7 +19,7 @@ use super::{Replica, ignore};
 use crate::header::{Disks, Header};
 use crate::io::{Effects, Event, Halt, Ignored, Status};
 use crate::message::{Command, DoViewChange, GetView, Message, StartView};
-use crate::number::{Nonce, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
+use crate::number::{DiskId, Nonce, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
 use crate::quorum::ReplicaSet;
 use crate::state_machine::StateMachine;
 use crate::superblock::is_chain;
@@ -161,6 +161,24 @@ impl<S: StateMachine> Replica<S> {
             // The sender may have forgotten the own vote, whose repetitions are rare by now. With
             // these replies, the last voter of a quorum has all votes after one round trip.
             self.send(from, Command::StartViewChange, effects);
+        }
+    }
+
+    /// Enters the view that `from` wants to leave, if this replica has voted in vain to leave an
+    /// earlier one.
+    ///
+    /// Its log may be too old to count the votes of today's members, and they ignore votes about an
+    /// earlier view. A replica that is installing a log sends no promise that it could follow.
+    #[cold]
+    pub(super) fn follow_voter(
+        &mut self,
+        (from, disk): (ReplicaIndex, DiskId),
+        view: ViewNumber,
+        effects: &mut Effects,
+    ) {
+        let has_voted = self.votes.of[self.me.index()] == Some(self.view());
+        if view > self.view() && has_voted && self.is_member() && !self.was_removed(from, disk) {
+            self.transition_to_view_change(view, effects);
         }
     }
 
@@ -591,7 +609,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Requests the log of a later view when a message shows that others are in it. The replica
-    /// enters that view only with its log or a promise.
+    /// enters that view only with its log, a promise or a vote.
     ///
     /// Deviation: in the paper, a replica that learns of a later view truncates its log to the
     /// commit-number and fetches the rest (5.2). That can remove the last copy of a committed
