@@ -119,11 +119,13 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Forgets the source of the log, because the log has just grown and nothing is known to be
-    /// missing. Late entries from before its checkpoint do not show that the replica has caught up.
+    /// Forgets the source of the log if the log, which has just grown, lacks nothing that is known.
+    /// Late entries from before its checkpoint do not show that the replica has caught up.
     pub(super) fn note_caught_up(&mut self) {
-        let head = self.journal.op();
-        self.log_source.take_if(|source| head > source.checkpoint);
+        let Some(source) = self.log_source else { return };
+        if self.journal.op() > source.checkpoint && !self.has_gap() {
+            self.log_source = None;
+        }
     }
 
     /// Gives up the primary of a view that ends as the source of the log, if it has left a request

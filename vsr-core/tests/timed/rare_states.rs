@@ -136,3 +136,47 @@ fn stuck_transfer_takes_a_checkpoint_from_any_replica() {
         world.run_until(Duration::from_ms(30_000), |world| world.has_caught_up(R2, 0));
     assert!(has_caught_up, "{}", world.describe());
 }
+
+/// Only r1 keeps the log after the checkpoint that it has supplied.
+#[test]
+fn delayed_prepare_does_not_end_the_wait_for_the_source_of_a_checkpoint() {
+    let mut configuration = Configuration::of(5);
+    configuration.slots = 32;
+    configuration.checkpoint_interval = 8;
+    let line = Line::new(Duration::from_us(50), 1_000);
+    let mut world = World::with_lines(configuration, 0, line, line);
+    world.call();
+    world.hold(|parcel| is_message(parcel, |to, _| to == R2));
+    fill_log(&mut world, R0, 44);
+    let is_next_entry = |parcel: &Parcel| {
+        is_message(
+            parcel,
+            |_, message| matches!(&message.command, Command::Prepare(it) if it.entry.header().op.get() == 41),
+        )
+    };
+    let delayed = world.take_held().into_iter().find(is_next_entry).unwrap();
+
+    // r2 gets heartbeats, a checkpoint from r1, and no entries.
+    world.hold(|parcel| {
+        is_message(parcel, |to, message| {
+            let is_piece = matches!(message.command, Command::Checkpoint(_));
+            let is_heartbeat = matches!(message.command, Command::Commit(_));
+            to == R2 && !is_heartbeat && !(is_piece && message.from.index() == R1)
+        })
+    });
+    let has_checkpoint = |world: &World| world.replica(R2).commit().get() == 40;
+    assert!(world.run_until(Duration::from_ms(10_000), has_checkpoint));
+
+    world.take_held();
+    world.hold(|_| false);
+    world.deliver(delayed);
+    world.hold(|parcel| is_message(parcel, |to, message| to == R2 || message.from.index() == R2));
+    assert_eq!(world.replica(R2).op().get(), 41);
+    world.run(Duration::from_ms(100));
+    let has_asked = |peer: usize| {
+        world.holds(|parcel| {
+            is_message(parcel, |to, it| to == peer && matches!(it.command, Command::GetState(_)))
+        })
+    };
+    assert_eq!(Vec::from_iter((0..5).filter(|peer| has_asked(*peer))), [R1]);
+}

@@ -14,7 +14,7 @@ use vsr_core::quorum::ReplicaSet;
 
 use super::phases::Run;
 use crate::checkers::LogEnd;
-use crate::cluster::budget::SLOTS_PER_HEADER_SECTOR;
+use crate::cluster::budget::{Budget, SLOTS_PER_HEADER_SECTOR};
 use crate::cluster::node::{node_of, replica_at};
 use crate::cluster::replica::{ReplicaNode, zone_of};
 use protosim_disk::SECTOR_SIZE;
@@ -48,19 +48,19 @@ impl Run<'_> {
     /// Whether the faults of the scenario are severe enough for this obstacle.
     pub(super) fn may_cause(&self, obstacle: Obstacle) -> bool {
         let scenario = self.driver.scenario;
-        match obstacle {
-            Obstacle::TooFewVotes => {
-                !scenario.budget.is_within() || scenario.cluster.distrust.is_some()
-            }
-            Obstacle::DataLost => !scenario.budget.is_within(),
+        if !scenario.budget.is_within() {
+            return true;
         }
+        // A disk that waits to be accepted is missing in addition to what the budget allows.
+        let may_corrupt = scenario.budget != Budget::Nothing;
+        scenario.cluster.distrust.is_some() && (obstacle == Obstacle::TooFewVotes || may_corrupt)
     }
 
     /// Runs until the core has read its disks. Only then does a replica know where its log ends.
     pub(super) fn wait_for_starting_replicas(&mut self) -> Result<(), Ended> {
         let is_starting = |run: &Self, node| {
             let replica = run.replica(node).map(ReplicaNode::replica);
-            replica.is_some_and(|it| it.status() == Status::Recovering && it.halted().is_none())
+            !run.is_out(node) && replica.is_none_or(|it| it.status() == Status::Recovering)
         };
         let end = self.requests_end().plus(self.watched_time());
         while self.core.iter().any(|node| is_starting(self, node)) && self.driver.world.now() < end

@@ -47,6 +47,8 @@ struct Transfer {
     completed_at: Option<Time>,
     /// Whether the replica has asked a source for the log after the checkpoint, or for a later one.
     has_asked: bool,
+    /// Whether it has shown that it has entries after the checkpoint. Its disk may still lack them.
+    has_log: bool,
     /// How often it has asked a source for headers. Until the checkpoint is written, they are those
     /// of its old log.
     header_requests: u32,
@@ -98,6 +100,9 @@ impl Checker for SecondTransfer {
             // The receiver has supplied the first piece.
             transfer.sources.insert(to);
             return judgement;
+        }
+        if let Command::GetState(get) = message.command {
+            transfer.has_log |= get.op > transfer.op;
         }
         let asks_after = |op| {
             matches!(message.command, Command::GetState(get) if get.op >= op)
@@ -160,7 +165,7 @@ impl Transfer {
             );
             return Some(facts.finding(&REPEATED_FETCH, "checkpoints", &evidence));
         };
-        let has_log = facts.replica(replica).disk.prefix() > self.op;
+        let has_log = self.has_log || facts.replica(replica).disk.prefix() > self.op;
         if self.has_asked || has_log {
             return None;
         }
@@ -232,6 +237,15 @@ mod tests {
         assert_eq!(cluster.found(), None);
         fetch_another(&mut cluster);
         assert_eq!(cluster.found(), Some("second-transfer"));
+    }
+
+    #[test]
+    fn accepts_second_transfer_of_a_replica_that_has_fallen_behind_again() {
+        let mut cluster = fetched();
+        let op = OpNumber::new(4);
+        cluster.address(2, 1, Command::GetState(GetState { op }));
+        fetch_another(&mut cluster);
+        assert_eq!(cluster.found(), None);
     }
 
     /// r2 gives up one checkpoint after another, and r0 supplies them all.

@@ -223,13 +223,19 @@ impl Process {
         }
         self.disk_requests -= u32::from(is_of_disk);
         let message = if let Input::Message(message) = input { Some(message) } else { None };
-        let has_sender = message.is_some() || matches!(input, Input::Request(_));
+        let is_request = matches!(
+            input,
+            Input::Request(_) | Input::Message(Message { command: Command::Forward(_), .. })
+        );
+        // Any message may make a replica drop a request that its sender has forwarded earlier.
+        let concerns_input =
+            |reason: &Ignored| is_request || message.is_some() && !is_about_request(*reason);
         let mut ignored = None;
         for effect in effects {
             match effect {
                 Effect::Write { .. } | Effect::Read { .. } => self.disk_requests += 1,
                 Effect::Event(Event::Ignored { from, reason })
-                    if has_sender && *from == message.map(|message| message.from) =>
+                    if concerns_input(reason) && *from == message.map(|message| message.from) =>
                 {
                     ignored.get_or_insert(*reason);
                 }
@@ -272,6 +278,10 @@ impl Process {
         (self.members == quorums.members() && !self.view.has_changed_members)
             .then(|| quorums.is_replication_quorum(others))
     }
+}
+
+const fn is_about_request(reason: Ignored) -> bool {
+    matches!(reason, Ignored::Busy | Ignored::NotRead | Ignored::OldRequest | Ignored::InProgress)
 }
 
 impl Step<'_> {
