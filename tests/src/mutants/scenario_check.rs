@@ -38,6 +38,7 @@ const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
     ("membership/new-member-has-time-to-reply", &["G-28"]),
     ("membership/removal-needs-members-that-can-store", &["G-29"]),
     ("membership/old-copy-does-not-catch-up-unnoticed", &["G-31"]),
+    ("membership/old-copy-of-a-joining-disk-joins-again", &["G-33"]),
     ("membership/first-operation-waits-for-a-quorum", &["G-43"]),
     ("membership/removed-replica-gets-no-turn", &["V-49"]),
     ("normal/commits-in-log-order", &["N-02"]),

@@ -83,7 +83,7 @@ observations! {
     /// A superblock names an intact checkpoint that was not checked yet. `facts` contain it.
     fn checkpoint_named(named: &NamedCheckpoint<'_>);
     /// A replica completed a step.
-    fn step_ended(step: &StepEnded);
+    fn step_ended(step: &StepEnded<'_>);
 }
 
 /// Anything that a replica sends.
@@ -210,7 +210,7 @@ pub(super) struct NamedCheckpoint<'a> {
 
 /// The end of a replica's step.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct StepEnded {
+pub(super) struct StepEnded<'a> {
     pub(super) replica: ReplicaIndex,
     pub(super) now: Time,
     /// What the clocks of its machine show, in nanoseconds.
@@ -218,6 +218,6 @@ pub(super) struct StepEnded {
     pub(super) monotonic: u64,
     /// The time that its service got for a read in this step.
     pub(super) read: Option<ReadTime>,
-    /// The first entry that it has prepared in this step.
-    pub(super) prepared: Option<Header>,
+    /// The entries that it has prepared in this step.
+    pub(super) prepared: &'a [Header],
 }

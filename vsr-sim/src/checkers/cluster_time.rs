@@ -72,7 +72,7 @@ impl ClusterTime {
     }
 
     /// The least and the greatest median that a replica may compute from the clocks of `members`.
-    fn medians(&self, step: &StepEnded, members: ReplicaSet) -> (i128, i128) {
+    fn medians(&self, step: &StepEnded<'_>, members: ReplicaSet) -> (i128, i128) {
         let own = &self.machines[step.replica.index()];
         let heard = members.iter().filter_map(|it| own.heard[it.index()]);
         let clocks =
@@ -85,7 +85,7 @@ impl ClusterTime {
         (least - i128::from(own.delay_ns), highs[clocks / 2])
     }
 
-    fn judge_read(&self, facts: &GroundTruth, step: &StepEnded) -> Judgement {
+    fn judge_read(&self, facts: &GroundTruth, step: &StepEnded<'_>) -> Judgement {
         let ReadTime { time, applied } = step.read?;
         let removed = self.removed.either(facts.root.0.removed);
         let (least, _) = self.medians(step, facts.those(|it| !removed.contains(it)));
@@ -100,10 +100,14 @@ impl ClusterTime {
         Some(facts.finding(&READ_TIME, what, &evidence))
     }
 
-    fn judge_stamp(&mut self, facts: &GroundTruth, step: &StepEnded) -> Judgement {
-        let header = step.prepared?;
+    fn judge_stamp(
+        &mut self,
+        facts: &GroundTruth,
+        step: &StepEnded<'_>,
+        header: &Header,
+    ) -> Judgement {
         let offset = i128::from(header.timestamp) - i128::from(step.now.as_ns());
-        let (least, most) = self.medians(step, members_around(facts, &header));
+        let (least, most) = self.medians(step, members_around(facts, header));
         let most = self.offset_max.map_or(most, |earlier| earlier.max(most));
         self.offset_max = self.offset_max.max(Some(offset.min(most)));
         let allowed = least - self.drift()..=most + self.drift();
@@ -157,7 +161,7 @@ impl Checker for ClusterTime {
         None
     }
 
-    fn step_ended(&mut self, facts: &GroundTruth, step: &StepEnded) -> Judgement {
+    fn step_ended(&mut self, facts: &GroundTruth, step: &StepEnded<'_>) -> Judgement {
         let (now, booted_at) =
             (i128::from(step.now.as_ns()), facts.replica(step.replica).booted_at);
         let (wall, monotonic) = (i128::from(step.wall) - now, i128::from(step.monotonic) - now);
@@ -174,6 +178,7 @@ impl Checker for ClusterTime {
         own.drift += (monotonic - std::mem::replace(&mut own.monotonic, monotonic)).abs();
         own.wall =
             Some(own.wall.map_or((wall, wall), |(low, high)| (low.min(wall), high.max(wall))));
-        self.judge_read(facts, step).or_else(|| self.judge_stamp(facts, step))
+        self.judge_read(facts, step)
+            .or_else(|| step.prepared.iter().find_map(|it| self.judge_stamp(facts, step, it)))
     }
 }

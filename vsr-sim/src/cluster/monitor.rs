@@ -326,8 +326,9 @@ impl Monitor {
     fn check_clocks(&mut self, now: Time, running: &ReplicaNode) {
         let replica = running.replica();
         let read = replica.state_machine().take_read();
-        let prepared = self.prepared.take().and_then(|op| replica.journal().header(op).copied());
-        self.checkers.step_ended(now, replica.me(), running.clocks(), read, prepared);
+        let since = |first| replica.journal().headers_between(first, replica.op());
+        let prepared = self.prepared.take().map(since).unwrap_or_default();
+        self.checkers.step_ended(now, replica.me(), running.clocks(), read, &prepared);
     }
 
     /// Compares the last step of a replica with the specification.

@@ -235,14 +235,14 @@ impl<S: StateMachine> Checkers<S> {
     }
 
     /// A replica has completed a step, in which its machine's clocks showed these nanoseconds.
-    /// Its service may have answered a read, and it may have prepared an entry.
+    /// Its service may have answered a read, and it may have prepared entries.
     pub fn step_ended(
         &mut self,
         now: Time,
         replica: ReplicaIndex,
         (wall, monotonic): (u64, u64),
         read: Option<ReadTime>,
-        prepared: Option<Header>,
+        prepared: &[Header],
     ) {
         self.judge(|all, facts| {
             all.step_ended(facts, &StepEnded { replica, now, wall, monotonic, read, prepared })
