@@ -150,13 +150,21 @@ impl Run<'_> {
         kept: Result<Header, Halt>,
     ) -> Result<(), Ended> {
         let left = self.last_on_disk(service, keeper);
-        if kept.is_ok() && left == kept {
-            return Ok(());
+        if let (Ok(kept), Ok(left)) = (kept, left) {
+            // A keeper that still leads may prepare further entries.
+            let journal = self.replica(NodeIndex::new(keeper)).map(|it| it.replica().journal());
+            let has_entry = journal.and_then(|it| it.checksum(kept.op)) == Some(kept.checksum);
+            if left == kept || left.op > kept.op && has_entry {
+                return Ok(());
+            }
         }
-        let [kept, left] = [kept, left].map(|it| it.map(|last| (last.op, last.checksum)));
+        let [kept, left] = [kept, left].map(|last| match last {
+            Ok(last) => format!("{}, checksum {}", last.op, last.checksum),
+            Err(halt) => format!("an error: {halt:?}"),
+        });
         let message = format!(
-            "A replica has lost operations that no other one has.\n\nits log ended with {kept:?}, \
-             and now with {left:?}"
+            "A replica has lost operations that no other one has.\n\n\
+             its log ended with {kept}\nnow it ends with {left}"
         );
         self.broken(FindingKind::Safety, "fork-kept", message)
     }
