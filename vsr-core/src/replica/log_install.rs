@@ -39,7 +39,8 @@ pub(super) struct Install {
     op: OpNumber,
     /// The known commit number.
     commit: OpNumber,
-    /// The last known headers of the log, consecutive up to `op`.
+    /// The last known headers of the log, consecutive up to `op`. A truncated one may follow: see
+    /// [`SelectedLog::headers`](super::log_selection::SelectedLog::headers).
     headers: VecDeque<Header>,
     stage: Stage,
     /// Received entries, starting after the head of the journal.

@@ -39,7 +39,8 @@ pub(super) struct SelectedLog {
     pub(super) op: OpNumber,
     /// The known commit number.
     pub(super) commit: OpNumber,
-    /// Its last headers.
+    /// Its last headers. If all headers of the promise are truncated, this is the first of those.
+    /// Its parent identifies the head, whose header can be fetched then.
     pub(super) headers: Vec<Header>,
     /// Its root. Without a cluster, no replica has the log of any view yet.
     pub(super) root: Header,
@@ -147,7 +148,7 @@ pub(super) fn select(promises: &Promised, configuration: &Configuration) -> Sele
         if !has_nack_quorum(&entry) {
             return undecided;
         }
-        return truncate_before(received(), best, header, commit).map_or(undecided, Selection::Log);
+        return Selection::Log(truncate_before(best, header, commit));
     }
     // A replica that lost the end of this log may have acknowledged more of it.
     let (op, view) = (best.1.op.next(), best.1.log_view);
@@ -165,22 +166,16 @@ pub(super) fn committed_by_change(headers: &[Header], op: OpNumber) -> OpNumber 
     last.map_or(OpNumber::ZERO, |last| if last < op { last } else { last.minus(1) })
 }
 
-/// The log of `best` before `first`. `None` if the header of its head is unknown.
-fn truncate_before<'a>(
-    mut received: impl Iterator<Item = Received<'a>>,
-    best: Received<'a>,
-    first: &Header,
-    commit: OpNumber,
-) -> Option<SelectedLog> {
+/// The log of `best` before `first`.
+fn truncate_before(best: Received<'_>, first: &Header, commit: OpNumber) -> SelectedLog {
     let (from, promise) = best;
     let op = first.op.minus(1);
     let mut headers: Vec<Header> =
         promise.headers.iter().copied().filter(|header| header.op < first.op).collect();
     if headers.is_empty() && op > OpNumber::ZERO {
-        let is_head = |header: &&Header| header.checksum == first.parent;
-        headers.push(*received.find_map(|(_, promise)| promise.headers.iter().find(is_head))?);
+        headers.push(*first);
     }
-    Some(SelectedLog { from, op, commit, headers, root: promise.root })
+    SelectedLog { from, op, commit, headers, root: promise.root }
 }
 
 /// Whether the sender has an intact copy of the entry.
