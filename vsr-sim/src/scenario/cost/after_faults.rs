@@ -53,6 +53,8 @@ impl Run<'_> {
         let Scenario { workload, network, disk, .. } = self.driver.scenario;
         let pause = workload.map_or(Span::ZERO, |workload| workload.think_max);
         let pause = pause.plus(network.tail.times(2)).plus(disk.tail);
+        // So is batching. Each request may need an entry of its own, which takes two writes.
+        let pause = pause.plus(disk.write_latency.times(2 * u64::from(cluster.clients)));
         let time_max = reference
             .time
             .times(FACTOR)
