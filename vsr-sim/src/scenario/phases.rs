@@ -222,7 +222,7 @@ impl<'a> Run<'a> {
                 at_rest = None;
                 self.refuse_overdue("idle-settles", "the core is not normal in one view")?;
             } else {
-                at_rest.get_or_insert((now, self.monitor().sent_by(self.core)));
+                at_rest.get_or_insert_with(|| (now, self.monitor().sent_by(self.core)));
             }
             let views = self.monitor().view_changes();
             if views != views_before {
