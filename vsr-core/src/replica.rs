@@ -486,7 +486,7 @@ impl<S: StateMachine> Replica<S> {
             }
             Command::Join(join) => self.on_join((from, disk), (cluster, view), join, effects),
             Command::Joined(header) => self.on_joined(view, &header, effects),
-            Command::Recovery(nonce) => self.on_recovery((from, disk), nonce, effects),
+            Command::Recovery(nonce) => self.on_recovery((from, disk), view, nonce, effects),
             Command::RecoveryResponse(reply) => self.on_recovery_response(from, reply, effects),
             Command::Remove(removal) => self.on_removal(from, view, removal, effects),
             Command::StartViewChange => {

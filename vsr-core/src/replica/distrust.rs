@@ -19,7 +19,7 @@ use super::{Replica, ignore};
 use crate::io::{Effects, Event, Ignored, Status};
 use crate::jitter::Jitter;
 use crate::message::{Command, RecoveryResponse};
-use crate::number::{DiskId, Nonce, ReplicaIndex};
+use crate::number::{DiskId, Nonce, ReplicaIndex, ViewNumber};
 use crate::standing::{Change, Standing};
 use crate::state_machine::StateMachine;
 
@@ -33,13 +33,16 @@ impl<S: StateMachine> Replica<S> {
     /// Replies if this replica votes and is in normal operation (4.3, step 2).
     #[cold]
     pub(super) fn on_recovery(
-        &self,
+        &mut self,
         (from, disk): (ReplicaIndex, DiskId),
+        view: ViewNumber,
         nonce: Nonce,
         effects: &mut Effects,
     ) {
         if self.was_removed(from, disk) {
             self.tell_removed(from, effects);
+        } else if view > self.view() && self.is_primary() {
+            self.follow_non_voter(view, effects);
         } else if self.status() == Status::Normal && self.is_member() {
             let members = self.configuration.quorums_after(self.journal.head()).members();
             self.send(

@@ -139,9 +139,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         if view > self.view() && self.is_primary() {
-            // The sender has restarted in a view change, which no other may have joined. It
-            // cannot return to this view, so the cluster follows it.
-            self.transition_to_view_change(self.view_after(view), effects);
+            self.follow_non_voter(view, effects);
             return;
         }
         if let Some(reason) = self.ignores_join((from, disk), (cluster, view), join) {
@@ -150,6 +148,12 @@ impl<S: StateMachine> Replica<S> {
         }
         self.primary.joining = Some((from, disk));
         self.prepare_queued(effects);
+    }
+
+    /// Leads the cluster past `view`, in which a replica without a vote has restarted. No other may
+    /// have entered that view. The replica cannot return to this one, and so could never catch up.
+    pub(super) fn follow_non_voter(&mut self, view: ViewNumber, effects: &mut Effects) {
+        self.transition_to_view_change(self.view_after(view), effects);
     }
 
     /// Adds the disk of an initial member to the log if the root lacks it: that of a backup that
