@@ -62,6 +62,7 @@ use corruption::UncertainHead;
 use fetch::LogSource;
 use fetched::Fetched;
 use log_install::Install;
+use membership::RemovalRequest;
 use read::PendingRead;
 use recovery::Recovery;
 use request::QueuedRequest;
@@ -193,8 +194,8 @@ struct Primary {
     joining: Option<(ReplicaIndex, DiskId)>,
     /// A replica that the log still names as a member, although it will be removed.
     removing: Option<ReplicaIndex>,
-    /// The newest heartbeat and the commit number when an operator asked for a removal.
-    removal_asked: Option<(Instant, OpNumber)>,
+    /// An operator's request for a removal, which a quorum must confirm first.
+    removal_asked: Option<RemovalRequest>,
     /// Whether the primary has stepped down. It then waits for a view change.
     has_stepped_down: bool,
 }

@@ -44,6 +44,7 @@ impl<S: StateMachine> Replica<S> {
         } else if view > self.view() && self.is_primary() {
             self.follow_non_voter(view, effects);
         } else if self.status() == Status::Normal && self.is_member() {
+            self.void_confirmation_of_removal(from);
             let members = self.configuration.quorums_after(self.journal.head()).members();
             self.send(
                 from,

@@ -38,8 +38,19 @@ use crate::number::{ClusterId, DiskId, OpNumber, ReplicaIndex, ViewNumber};
 use crate::quorum::{Quorums, ReplicaSet};
 use crate::standing::{Change, Standing};
 use crate::state_machine::StateMachine;
-use crate::time::Duration;
+use crate::time::{Duration, Instant};
 use crate::timeout::Timeout;
+
+/// What a primary remembers while it waits for a quorum to confirm a removal.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RemovalRequest {
+    /// The newest heartbeat when the operator asked.
+    heartbeat: Instant,
+    /// The commit number at that time.
+    committed: OpNumber,
+    /// The replicas that have restarted with distrust since. Their confirmations are void.
+    distrusted: ReplicaSet,
+}
 
 impl<S: StateMachine> Replica<S> {
     /// The disk with which `replica` takes part. `None` if it was removed.
@@ -281,16 +292,33 @@ impl<S: StateMachine> Replica<S> {
     /// heartbeat and made all operations durable that were committed then. The operator repeats the
     /// request, and its time is forgotten when it is old.
     fn is_confirmed_by(&mut self, quorums: &Quorums) -> bool {
-        let newest = (self.primary.heartbeat, self.commit_max);
+        let newest = RemovalRequest {
+            heartbeat: self.primary.heartbeat,
+            committed: self.commit_max,
+            distrusted: ReplicaSet::EMPTY,
+        };
         let timeout = self.configuration.timeouts.check_quorum;
         let asked = self.primary.removal_asked;
-        let asked = asked.filter(|(heartbeat, _)| newest.0.since(*heartbeat) <= timeout);
-        let (heartbeat, op) = *self.primary.removal_asked.insert(asked.unwrap_or(newest));
+        let asked = asked.filter(|asked| newest.heartbeat.since(asked.heartbeat) <= timeout);
+        let asked = *self.primary.removal_asked.insert(asked.unwrap_or(newest));
         let Primary { acked_heartbeat, durable, .. } = &self.primary;
         let can_store = |replica: ReplicaIndex| {
-            acked_heartbeat[replica.index()] > heartbeat && durable[replica.index()] >= op
+            acked_heartbeat[replica.index()] > asked.heartbeat
+                && durable[replica.index()] >= asked.committed
+                && !asked.distrusted.contains(replica)
         };
         quorums.is_replication_quorum(ReplicaSet::of(|it| it == self.me || can_store(it)))
+    }
+
+    /// Stops counting on `replica` for a removal, because it is about to give up its identity. The
+    /// operator repeats the request, and the other replicas may still be enough then.
+    pub(super) fn void_confirmation_of_removal(&mut self, replica: ReplicaIndex) {
+        if let Some(asked) = &mut self.primary.removal_asked
+            && !asked.distrusted.contains(replica)
+        {
+            asked.distrusted.insert(replica);
+            self.primary.removing = None;
+        }
     }
 
     /// Whether the log names `replica` as removed, with this disk.
