@@ -74,7 +74,9 @@ impl Checker for SecondTransfer {
         }
         let transfer = &mut self.transfers[message.from.index()];
         if let Command::GetCheckpoint(GetCheckpoint { op, checksum, .. }) = message.command {
-            if checksum == transfer.checksum {
+            // A restart ends a transfer, even if the next one is of the same checkpoint.
+            let has_restarted = facts.replica(message.from).booted_at > transfer.requested_at;
+            if checksum == transfer.checksum && !has_restarted {
                 transfer.requested_at = facts.now;
                 return None;
             }
@@ -244,6 +246,19 @@ mod tests {
         let mut cluster = fetched();
         let op = OpNumber::new(4);
         cluster.address(2, 1, Command::GetState(GetState { op }));
+        fetch_another(&mut cluster);
+        assert_eq!(cluster.found(), None);
+    }
+
+    #[test]
+    fn accepts_second_transfer_if_the_first_one_began_again_after_a_restart() {
+        let mut cluster = fetched();
+        cluster.restart(2);
+        cluster.wait(Span::from_ms(1));
+        let (_, checkpoint) = TestCluster::at_checkpoint();
+        let (op, checksum) = (checkpoint.op(), checkpoint.checksum());
+        let get = GetCheckpoint { op, checksum, part: 1, offset: 0 };
+        cluster.address(2, 0, Command::GetCheckpoint(get));
         fetch_another(&mut cluster);
         assert_eq!(cluster.found(), None);
     }
