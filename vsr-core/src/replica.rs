@@ -492,7 +492,7 @@ impl<S: StateMachine> Replica<S> {
             Command::Remove(removal) => self.on_removal(from, view, removal, effects),
             Command::StartViewChange => {
                 self.on_start_view_change(from, view, effects);
-                self.follow_voter((from, disk), view, effects);
+                self.follow_voter(view, effects);
             }
             Command::DoViewChange(promise) => self.on_do_view_change(from, view, promise, effects),
             Command::StartView(start) => self.on_start_view(from, view, &start, effects),

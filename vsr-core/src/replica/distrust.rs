@@ -30,7 +30,8 @@ impl<S: StateMachine> Replica<S> {
         self.broadcast(&Command::Recovery(Nonce::new(self.drawn)), effects);
     }
 
-    /// Replies if this replica votes and is in normal operation (4.3, step 2).
+    /// Replies if this replica votes and is in normal operation (4.3, step 2), but not to its own
+    /// primary. Until the view changes, a removal that the primary has forgotten may still arrive.
     #[cold]
     pub(super) fn on_recovery(
         &mut self,
@@ -39,11 +40,12 @@ impl<S: StateMachine> Replica<S> {
         nonce: Nonce,
         effects: &mut Effects,
     ) {
+        let is_from_primary = from == self.configuration.primary(self.view());
         if self.was_removed(from, disk) {
             self.tell_removed(from, effects);
-        } else if view > self.view() && self.is_primary() {
+        } else if self.leads_earlier_view(view) {
             self.follow_non_voter(view, effects);
-        } else if self.status() == Status::Normal && self.is_member() {
+        } else if self.status() == Status::Normal && self.is_member() && !is_from_primary {
             self.void_confirmation_of_removal(from);
             let members = self.configuration.quorums_after(self.journal.head()).members();
             self.send(

@@ -263,10 +263,12 @@ mod tests {
         all[..promises.len()].clone_from_slice(promises);
         match select(&all, &configuration) {
             Selection::Log(selected) => {
-                assert_eq!(
-                    selected.headers.last().map_or(0, |last| last.op.get()),
-                    selected.op.get()
-                );
+                let is_head_identified = match selected.headers.as_slice() {
+                    [] => selected.op == OpNumber::ZERO,
+                    [truncated] if truncated.op == selected.op.next() => true,
+                    [.., last] => last.op == selected.op,
+                };
+                assert!(is_head_identified);
                 Ok(selected.op.get())
             }
             Selection::Wait => Err(false),
@@ -370,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn head_of_a_truncated_log_comes_from_another_promise() {
+    fn whole_pipeline_can_be_truncated() {
         let log = chain(&[0, 0, 0, 0, 0, 0, 0]);
         let spoiled = promise(0, &log, 7, &[4]);
         let short = || promise(0, &log, 3, &[]);

@@ -149,7 +149,7 @@ impl<S: StateMachine> Replica<S> {
             self.send(from, Command::Joined(Arc::new(*header)), effects);
             return;
         }
-        if view > self.view() && self.is_primary() {
+        if self.leads_earlier_view(view) {
             self.follow_non_voter(view, effects);
             return;
         }
@@ -161,8 +161,14 @@ impl<S: StateMachine> Replica<S> {
         self.prepare_queued(effects);
     }
 
-    /// Leads the cluster past `view`, in which a replica without a vote has restarted. No other may
-    /// have entered that view. The replica cannot return to this one, and so could never catch up.
+    /// Whether this replica leads a view before `view`. One that has stepped down has probably just
+    /// missed the later view.
+    pub(super) fn leads_earlier_view(&self, view: ViewNumber) -> bool {
+        view > self.view() && self.is_primary() && !self.primary.has_stepped_down
+    }
+
+    /// Leads the cluster past `view`, in which a replica without a vote has restarted. It may be
+    /// alone there, and cannot return to this view, so it could never catch up.
     pub(super) fn follow_non_voter(&mut self, view: ViewNumber, effects: &mut Effects) {
         self.transition_to_view_change(self.view_after(view), effects);
     }

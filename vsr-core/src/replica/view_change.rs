@@ -19,7 +19,7 @@ use super::{Replica, ignore};
 use crate::header::{Disks, Header};
 use crate::io::{Effects, Event, Halt, Ignored, Status};
 use crate::message::{Command, DoViewChange, GetView, Message, StartView};
-use crate::number::{DiskId, Nonce, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
+use crate::number::{Nonce, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
 use crate::quorum::ReplicaSet;
 use crate::state_machine::StateMachine;
 use crate::superblock::is_chain;
@@ -164,20 +164,16 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Enters the view that `from` wants to leave, if this replica has voted in vain to leave an
-    /// earlier one.
+    /// Enters a `view` that another replica wants to leave, if this one has voted in vain to leave
+    /// an earlier one.
     ///
     /// Its log may be too old to count the votes of today's members, and they ignore votes about an
-    /// earlier view. A replica that is installing a log sends no promise that it could follow.
+    /// earlier view. A replica that is installing a log sends no promise that it could follow. Even
+    /// a voter that this log names as removed may be a new member in the same place.
     #[cold]
-    pub(super) fn follow_voter(
-        &mut self,
-        (from, disk): (ReplicaIndex, DiskId),
-        view: ViewNumber,
-        effects: &mut Effects,
-    ) {
+    pub(super) fn follow_voter(&mut self, view: ViewNumber, effects: &mut Effects) {
         let has_voted = self.votes.of[self.me.index()] == Some(self.view());
-        if view > self.view() && has_voted && self.is_member() && !self.was_removed(from, disk) {
+        if view > self.view() && has_voted && self.is_member() {
             self.transition_to_view_change(view, effects);
         }
     }
@@ -608,8 +604,8 @@ impl<S: StateMachine> Replica<S> {
         self.send_start_view(from, Some(get_view.nonce), effects);
     }
 
-    /// Requests the log of a later view when a message shows that others are in it. The replica
-    /// enters that view only with its log, a promise or a vote.
+    /// Requests the log of a later view when a message shows that others are in it. That alone
+    /// does not make the replica enter the view.
     ///
     /// Deviation: in the paper, a replica that learns of a later view truncates its log to the
     /// commit-number and fetches the rest (5.2). That can remove the last copy of a committed

@@ -73,7 +73,8 @@ impl Refusals {
                 before.status != Status::Normal || before.view < get.view
             }
             (Ignored::NotHere, Command::Recovery(_)) => {
-                before.status != Status::Normal || !before.votes
+                let is_from_primary = process.configuration.primary(before.view) == message.from;
+                before.status != Status::Normal || !before.votes || is_from_primary
             }
             (Ignored::StateTransfer, _) => !process.is_disk_idle(),
             (_, _) => true,
