@@ -51,9 +51,18 @@ impl Run<'_> {
         if !scenario.budget.is_within() {
             return true;
         }
+        if scenario.cluster.distrust.is_none() {
+            return false;
+        }
         // A disk that waits to be accepted is missing in addition to what the budget allows.
-        let may_corrupt = scenario.budget != Budget::Nothing;
-        scenario.cluster.distrust.is_some() && (obstacle == Obstacle::TooFewVotes || may_corrupt)
+        let is_waiting = |replica| !self.is_out(node_of(replica)) && !self.can_vote(replica);
+        match obstacle {
+            Obstacle::TooFewVotes => true,
+            Obstacle::DataLost => {
+                scenario.budget != Budget::Nothing
+                    && scenario.cluster.configuration().replicas().any(is_waiting)
+            }
+        }
     }
 
     /// Runs until the core has read its disks. Only then does a replica know where its log ends.

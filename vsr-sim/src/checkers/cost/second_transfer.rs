@@ -104,7 +104,8 @@ impl Checker for SecondTransfer {
             return judgement;
         }
         if let Command::GetState(get) = message.command {
-            transfer.has_log |= get.op > transfer.op;
+            // Until the checkpoint is complete, such a request is about the old log.
+            transfer.has_log |= transfer.completed_at.is_some() && get.op > transfer.op;
         }
         let asks_after = |op| {
             matches!(message.command, Command::GetState(get) if get.op >= op)
