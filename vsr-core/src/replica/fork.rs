@@ -35,7 +35,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Whether the message offers a log that contradicts committed entries. A primary replies with
     /// its own log. A replica halts if that comes from its own primary, or from another one
-    /// while it has no working view.
+    /// while it has no working view and no recent view change.
     pub(super) fn refuses_fork(&mut self, message: &Message, effects: &mut Effects) -> bool {
         let (timelines, is_from_primary) = if let Command::StartView(start) = &message.command {
             (&start.timelines, message.from == self.configuration.primary(message.view))
@@ -59,9 +59,13 @@ impl<S: StateMachine> Replica<S> {
         let is_working = self.status() == Status::Normal
             && !self.primary.has_stepped_down
             && !self.suspects_primary();
+        // The side that serves clients may just be changing its view.
+        let may_work_again = self.status() == Status::ViewChange
+            && self.now.since(self.view_change_began)
+                < self.configuration.timeouts.abandon_view_change;
         // This reply has no nonce, so two primaries don't answer each other forever.
         let is_asked = matches!(&message.command, Command::StartView(it) if it.nonce.is_some());
-        if is_from_primary && (!is_working || message.view == self.view()) {
+        if is_from_primary && (!is_working && !may_work_again || message.view == self.view()) {
             self.halt(Halt::Forked, effects);
         } else if (!is_from_primary || is_asked) && self.is_primary() && is_working {
             self.send_start_view(message.from, None, effects);
