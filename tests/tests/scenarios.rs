@@ -67,6 +67,7 @@ scenarios! {
         new_member_has_time_to_reply
         removal_needs_members_that_can_store
         old_copy_does_not_catch_up_unnoticed
+        old_copy_of_a_joining_disk_joins_again
         removed_replica_gets_no_turn
         first_operation_waits_for_a_quorum;
     normal:

@@ -47,7 +47,7 @@ pub(super) fn is_recoverable(
 ) -> bool {
     let slots = u64::from(facts.configuration.slots);
     let members = || facts.configuration.replicas().filter(|replica| core.contains(*replica));
-    let base = members().map(|member| disk(facts, member).intact_checkpoint_op()).max();
+    let base = members().map(|member| disk(facts, member).lasting_checkpoint_op()).max();
     let base = base.unwrap_or_default();
     let named = members().map(|member| disk(facts, member).superblock().checkpoint_op()).max();
     let end = named.unwrap_or_default().max(base).get() + slots;

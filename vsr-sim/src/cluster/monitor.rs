@@ -81,6 +81,8 @@ pub struct Monitor {
     departed: Option<(Time, Departure)>,
     /// The longest time without a primary, for each [`Departure`].
     leaderless: [Span; 2],
+    /// The times of all handovers.
+    handovers: Vec<Time>,
     /// The greatest operation that any replica has committed, and when.
     committed: (OpNumber, Time),
     changed: Time,
@@ -127,6 +129,7 @@ impl Monitor {
             view_changes: 0,
             departed: None,
             leaderless: [Span::ZERO; 2],
+            handovers: Vec::new(),
             committed: (OpNumber::ZERO, Time::ZERO),
             changed: Time::ZERO,
             sent: 0,
@@ -268,6 +271,12 @@ impl Monitor {
         self.leaderless[departure as usize]
     }
 
+    /// Whether a handover has followed another one within `span`.
+    #[must_use]
+    pub fn has_handovers_within(&self, span: Span) -> bool {
+        self.handovers.windows(2).any(|pair| pair[1].since(pair[0]) < span)
+    }
+
     /// The recorded history, and its operations in the order of the committed log.
     pub fn take_history(&mut self) -> (Box<dyn HistoryRecorder>, Vec<usize>) {
         let order = self.client_log.commit_order(&self.checkers);
@@ -308,6 +317,7 @@ impl Monitor {
         }
         if matches!(event, ReplicaEvent::HandedOver { .. }) {
             self.checkers.coverage_mut().count(CoverageMark::ViewHandedOver);
+            self.handovers.push(now);
         }
         if matches!(event, ReplicaEvent::Rejoining) {
             self.checkers.coverage_mut().count(CoverageMark::DiskRenewed);

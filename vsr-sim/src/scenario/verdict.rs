@@ -72,8 +72,8 @@ impl Run<'_> {
         })
     }
 
-    /// Replicas that executed the same operations must have the same state. A cluster that need not
-    /// make progress may have executed different ones.
+    /// Replicas that executed the same operations must have the same state. Even a cluster that has
+    /// been idle may just be executing a late request.
     fn states_differ(&self) -> Option<Finding> {
         let replica = |node: NodeIndex| Some(self.replica(node)?.replica());
         // A removed replica may stop before it has executed everything.
@@ -81,8 +81,7 @@ impl Run<'_> {
         let core: Vec<_> = members.filter_map(replica).collect();
         let state = |place: usize| state_of(core[place].state_machine().service());
         let (first, other) = (1..core.len()).find_map(|other| {
-            let is_same =
-                |first: &usize| self.must_progress || core[*first].commit() == core[other].commit();
+            let is_same = |first: &usize| core[*first].commit() == core[other].commit();
             let first = (0..other).find(is_same)?;
             (state(first) != state(other)).then_some((first, other))
         })?;

@@ -19,6 +19,8 @@ pub(super) struct CheckpointZone {
     named: Option<Checkpoint>,
     /// The bytes of the named checkpoint.
     extents: Vec<Range<u64>>,
+    /// The bytes that were written since it was named. They belong to the next checkpoint.
+    next_extents: Vec<Range<u64>>,
 }
 
 impl CheckpointZone {
@@ -34,6 +36,7 @@ impl CheckpointZone {
         while let Some(sector) = self.corrupt.range(range.clone()).next().copied() {
             self.corrupt.remove(&sector);
         }
+        self.next_extents.push(range);
     }
 
     /// A fault has changed the sector at `offset` to these bytes.
@@ -65,6 +68,7 @@ impl CheckpointZone {
             })
         });
         self.extents = extents;
+        self.next_extents.clear();
     }
 
     /// The checkpoint that the superblock names, as it was written.
@@ -74,11 +78,20 @@ impl CheckpointZone {
 
     /// Whether the disk has the whole checkpoint that the superblock names.
     pub(super) fn is_intact(&self) -> bool {
+        self.named.is_some() && !self.is_any_corrupt(&self.extents)
+    }
+
+    /// Whether a fault has changed a checkpoint that the superblock may be about to name.
+    pub(super) fn is_next_corrupt(&self) -> bool {
+        self.is_any_corrupt(&self.next_extents)
+    }
+
+    fn is_any_corrupt(&self, extents: &[Range<u64>]) -> bool {
         let is_corrupt = |extent: &Range<u64>| {
             let first_sector = extent.start / SECTOR_SIZE * SECTOR_SIZE;
             self.corrupt.range(first_sector..extent.end).next().is_some()
         };
-        self.named.is_some() && (self.corrupt.is_empty() || !self.extents.iter().any(is_corrupt))
+        !self.corrupt.is_empty() && extents.iter().any(is_corrupt)
     }
 
     /// Whether a write would change the intact checkpoint that the superblock names.

@@ -149,6 +149,15 @@ impl Disk {
         if self.checkpoints.is_intact() { self.superblock.checkpoint_op() } else { OpNumber::ZERO }
     }
 
+    /// As [`Self::intact_checkpoint_op`], but 0 if a corrupt checkpoint may be about to replace it.
+    pub(in super::super) fn lasting_checkpoint_op(&self) -> OpNumber {
+        if self.checkpoints.is_next_corrupt() {
+            OpNumber::ZERO
+        } else {
+            self.intact_checkpoint_op()
+        }
+    }
+
     /// The root of the log, if the disk has ever had one.
     pub(in super::super) const fn root(&self) -> Option<&Header> {
         self.root.as_ref()

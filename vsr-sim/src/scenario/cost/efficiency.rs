@@ -27,7 +27,11 @@ impl Run<'_> {
         let coverage = self.monitor().checkers().coverage();
         let handovers = coverage.of(CoverageMark::ViewHandedOver);
         let retries = coverage.of(CoverageMark::RequestRetried);
-        if retries > 0 && crashes == 0 && is_handover_fast(self.driver.scenario) {
+        // A request is forwarded only once, so it is lost if the successor hands over at once too.
+        let retry = self.driver.scenario.cluster.timeouts.retry_request;
+        let is_smooth = is_handover_fast(self.driver.scenario)
+            && !self.monitor().has_handovers_within(retry.percent(45));
+        if retries > 0 && crashes == 0 && is_smooth {
             let message = format!(
                 "Clients had to wait for timeouts without a reason.\n\n{retries} requests were sent \
                  again after a timeout\n{}",
