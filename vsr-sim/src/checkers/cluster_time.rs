@@ -16,6 +16,7 @@ use std::cmp::Reverse;
 
 use vsr_core::header::Header;
 use vsr_core::message::{Command, Message};
+use vsr_core::number::ClusterId;
 use vsr_core::quorum::ReplicaSet;
 
 use super::checker::{Checker, Delivered, Judgement, StepEnded};
@@ -63,6 +64,8 @@ pub(super) struct ClusterTime {
     offset_max: Option<i128>,
     /// The replicas that any log has removed. A primary may ignore their clocks.
     removed: ReplicaSet,
+    /// The cluster whose clocks were heard. A bootstrap may replace it before the first entry.
+    cluster: ClusterId,
 }
 
 impl ClusterTime {
@@ -137,6 +140,12 @@ fn members_around(facts: &GroundTruth, header: &Header) -> ReplicaSet {
 impl Checker for ClusterTime {
     fn message_delivered(&mut self, facts: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
         let Delivered { to, message, sent } = *delivered;
+        if self.cluster != facts.root.0.cluster {
+            self.cluster = facts.root.0.cluster;
+            for machine in &mut self.machines {
+                machine.heard.fill(None);
+            }
+        }
         let machine = &mut self.machines[to.index()];
         machine.last_message = facts.now;
         machine.delay_ns = machine.delay_ns.max(facts.now.since(sent).as_ns());
