@@ -72,6 +72,13 @@ impl Checker for SecondTransfer {
             transfer.has_asked |= is_source && piece.header.op > transfer.op;
             return None;
         }
+        if let Command::Prepare(prepare) = &message.command {
+            // A replica that has caught up gets the next entry without asking.
+            let transfer = &mut self.transfers[to.index()];
+            let is_next = prepare.entry.header().op == transfer.op.next();
+            transfer.has_log |= transfer.completed_at.is_some() && is_next;
+            return None;
+        }
         let transfer = &mut self.transfers[message.from.index()];
         if let Command::GetCheckpoint(GetCheckpoint { op, checksum, .. }) = message.command {
             // A restart ends a transfer, even if the next one is of the same checkpoint.
