@@ -132,8 +132,8 @@ fn stuck_transfer_takes_a_checkpoint_from_any_replica() {
     fill_log(&mut world, R0, 124);
     world.take_held();
     world.hold(|_| false);
-    let has_caught_up =
-        world.run_until(Duration::from_ms(30_000), |world| world.has_caught_up(R2, 0));
+    // It takes longer than this to give up r1 as the source of the log.
+    let has_caught_up = world.run_until(Duration::from_ms(400), |world| world.has_caught_up(R2, 0));
     assert!(has_caught_up, "{}", world.describe());
 }
 
