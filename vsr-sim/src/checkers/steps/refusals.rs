@@ -43,6 +43,10 @@ impl Refusals {
         match (reason, &message.command) {
             // A primary may have lost the disk with which it has started this view.
             (Ignored::Misdirected, Command::StartView(_)) => is_its_view,
+            // A promise for the first view is outdated if its sender has the root of that view.
+            (Ignored::Misdirected, Command::DoViewChange(promise)) => {
+                message.view.get() == 0 && !promise.root.cluster.is_none()
+            }
             // Another replica may have a wrong state, or the format of another release.
             (Ignored::BrokenChain, command) => matches!(command, Command::Checkpoint(_)),
             (Ignored::Misdirected | Ignored::NotFromPrimary | Ignored::Forked, _) => false,
