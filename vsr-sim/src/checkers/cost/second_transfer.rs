@@ -72,13 +72,6 @@ impl Checker for SecondTransfer {
             transfer.has_asked |= is_source && piece.header.op > transfer.op;
             return None;
         }
-        if let Command::Prepare(prepare) = &message.command {
-            // A replica that has caught up gets the next entry without asking.
-            let transfer = &mut self.transfers[to.index()];
-            let is_next = prepare.entry.header().op == transfer.op.next();
-            transfer.has_log |= transfer.completed_at.is_some() && is_next;
-            return None;
-        }
         let transfer = &mut self.transfers[message.from.index()];
         if let Command::GetCheckpoint(GetCheckpoint { op, checksum, .. }) = message.command {
             // A restart ends a transfer, even if the next one is of the same checkpoint.
@@ -124,6 +117,16 @@ impl Checker for SecondTransfer {
                 u32::from(matches!(message.command, Command::GetHeaders(_)));
             transfer.has_asked |=
                 asks_after(transfer.op) || transfer.header_requests >= SILENT_AFTER;
+        }
+        None
+    }
+
+    fn message_delivered(&mut self, _: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
+        if let Command::Prepare(prepare) = &delivered.message.command {
+            // A replica that has caught up gets the next entry without asking.
+            let transfer = &mut self.transfers[delivered.to.index()];
+            let is_next = prepare.entry.header().op == transfer.op.next();
+            transfer.has_log |= transfer.completed_at.is_some() && is_next;
         }
         None
     }
