@@ -18,7 +18,7 @@
 //!   `procfs` shows them, and `system` describes the machine.
 //! - Faults that pause a thread: `holds` at syscalls, and `preemption` at code locations.
 //!   `operand`, `overtaking` and `python` observe such a pause.
-//! - `runtime` extends the search for race conditions to Go, Python and Java.
+//! - `runtime` extends the search for race conditions to Go, Python, Ruby, Java and .NET.
 //! - Debugging: `tracing` hooks into the scheduler, `tracee` copies a process, and `core_dump`
 //!   saves one. `ptrace` serves the leak checker of the sanitizers.
 //! - Leaks: `usage` lists what each process holds, and `call_stacks` shows where it comes from.

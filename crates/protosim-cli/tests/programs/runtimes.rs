@@ -1,4 +1,5 @@
-//! Race conditions in Go, Python and Java, whose runtimes stand between threads and the user's code.
+//! Race conditions in Go, Python, Ruby, Java and .NET, whose runtimes stand between threads and the
+//! user's code.
 
 use crate::support::{Project, exit};
 
@@ -74,4 +75,34 @@ fn java_thread_that_spins_waits_for_one_that_is_held() {
     project.write("Gate.java", include_str!("runtimes/Gate.java"));
     project.shell("javac Gate.java").exits(exit::OK);
     project.run(&sweep("any", 21)).exits(exit::OK);
+}
+
+#[test_kind::needs(ruby)]
+fn ruby_thread_yields_only_where_the_interpreter_checks_for_interrupts() {
+    let project = suite("ruby-seats", "ruby --disable-gems seats.rb");
+    project.write("seats.rb", include_str!("runtimes/seats.rb"));
+    let parts = ["1 seat is booked", "is preempted in Ruby code (seats.rb:"];
+    project.run(&sweep("method", 100)).has(exit::SAFETY, &parts);
+    project.run("replay latest --exact --set mode=method").has(exit::SAFETY, &["as recorded"]);
+    project.run(&format!("{} --shrink-limit 0s", sweep("two-locks", 100))).exits(exit::SAFETY);
+    for mode in ["locked", "atomic"] {
+        project.run(&sweep(mode, 30)).exits(exit::OK);
+    }
+}
+
+#[test_kind::needs(dotnet)]
+#[cfg(target_arch = "x86_64")]
+fn dotnet_thread_is_preempted_in_compiled_code_but_not_within_atomic_operations() {
+    let project = suite("dotnet-seats", "dotnet out/Seats.dll");
+    project.write("Seats.cs", include_str!("runtimes/Seats.cs"));
+    project.write("Seats.csproj", include_str!("runtimes/Seats.csproj"));
+    let build = "DOTNET_CLI_HOME=$PWD/target DOTNET_CLI_TELEMETRY_OPTOUT=1 \
+                 dotnet build --output out --disable-build-servers";
+    project.shell(build).exits(exit::OK);
+    project.run(&sweep("increment", 100)).has(exit::SAFETY, &["1 seat is booked"]);
+    project.run("replay latest --exact --set mode=increment").has(exit::SAFETY, &["as recorded"]);
+    project.run(&format!("{} --shrink-limit 0s", sweep("two-locks", 100))).exits(exit::SAFETY);
+    for mode in ["locked", "atomic"] {
+        project.run(&sweep(mode, 21)).exits(exit::OK);
+    }
 }

@@ -217,7 +217,7 @@ fn may_race(world: &World) -> bool {
 fn activations_in(world: &World, config: &Config) -> Vec<Site> {
     let mut sites = Vec::new();
     for node in world.nodes().take(config.servers().len()) {
-        if let Some(census) = census(world, node).filter(|census| census.has_java) {
+        if let Some(census) = census(world, node).filter(|census| census.has_hidden_points) {
             sites.extend(activation_sites(node.number(), census));
         }
     }

@@ -54,8 +54,8 @@ pub struct Census {
     pub wakeups: u32,
     /// The number of calls that have returned without blocking.
     pub syscall_exits: u32,
-    /// Whether a JVM has run. It has preemption points that the platform cannot see.
-    pub has_java: bool,
+    /// Whether Java, Ruby or .NET has run. The platform cannot see their preemption points.
+    pub has_hidden_points: bool,
     /// Whether Python has run, judging by the names of executables.
     pub has_python: bool,
     /// The first wall times at which they may have read that clock.

@@ -12,10 +12,14 @@ pub enum Runtime {
     Python,
     /// The JVM of OpenJDK, which generates its machine code.
     Java,
+    /// The standard interpreter of Ruby, which runs one thread at a time.
+    Ruby,
+    /// The runtime of .NET, which generates its machine code.
+    Dotnet,
 }
 
-/// A subset of the jumps with which CPython proceeds to the next bytecode. Most kinds of bytecode
-/// end with a jump of their own, so a thread passes a small subset only now and then.
+/// A subset of the jumps with which CPython or Ruby proceeds to the next bytecode. Most kinds of
+/// bytecode end with a jump of their own, so a thread passes a small subset only now and then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dispatches {
     /// The index of the first jump.

@@ -52,7 +52,7 @@ pub struct ThreadStep {
     pub variable: Option<String>,
     /// For [`Machine::describe`](crate::Machine::describe).
     pub stack: Vec<Location>,
-    /// The Python or Java frames, innermost first.
+    /// The Python, Ruby or Java frames, innermost first.
     pub script: Vec<String>,
 }
 
@@ -154,7 +154,7 @@ pub(super) fn note_hold(call: &mut Call<'_>) {
     note(call, ThreadAction::IsHeld, None);
 }
 
-/// Records that the caller's goroutine lets others run.
+/// Records that the caller's goroutine or Ruby thread lets others run.
 pub(super) fn note_yield(call: &mut Call<'_>) {
     if call.kernel.scheduler.recorder.is_some() {
         note(call, ThreadAction::IsPreempted, None);

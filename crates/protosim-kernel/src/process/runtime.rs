@@ -1,4 +1,4 @@
-//! Extends the search for race conditions to Go, Python and Java.
+//! Extends the search for race conditions to Go, Python, Ruby, Java and .NET.
 //!
 //! A *schedule* stops threads at *preemption points* in machine code, and picks the next thread by
 //! random priorities. Each of these runtimes needs more than that:
@@ -7,21 +7,28 @@
 //! |---|---|---|
 //! | `go` | goroutines share a few threads | they yield at the points |
 //! | `python` | the stopped thread has the interpreter's lock | it stays until another one asks for it |
+//! | `ruby` | the stopped thread has the interpreter's lock | its time slice runs out |
 //! | `java` | the machine code is generated | the interpreter traps in the user's classes |
+//! | `dotnet` | all of the user's code is JIT-compiled | threads pass through it in single steps |
 //!
-//! The runtime always makes the switch itself, so each resulting order is possible on Linux.
-//! Without a schedule, nothing here changes a process.
+//! A runtime that schedules its own threads always makes the switch itself, so each resulting order
+//! is possible on Linux. Without a schedule, nothing here changes a process.
 
 mod budget;
+mod dotnet;
 mod go;
+mod invoke;
 mod java;
 mod peek;
 mod python;
+mod ruby;
 
 use self::budget::Budget;
+use self::dotnet::Dotnet;
 use self::go::Go;
 use self::java::Jvm;
 use self::python::Python;
+use self::ruby::Ruby;
 use super::{State, holds, interleaving, linking, warm_start};
 use crate::abi::PROT_EXEC;
 use crate::call::Call;
@@ -30,10 +37,11 @@ use crate::event::HeldAt;
 use crate::fs;
 use crate::platform::{Frame, MACHINE, Runtime, Trap, Turn};
 
-/// The runtimes whose programs have no preemption points, by the file that has their engine.
+/// The runtimes whose programs have no preemption points unless a driver provides them, by the file
+/// that has their engine.
 const UNPREEMPTED: [(&str, &str); 11] = [
     ("libcoreclr", ".NET"),
-    ("mono-sgen", ".NET"),
+    ("mono-sgen", "Mono"),
     ("node", "Node.js"),
     ("libnode", "Node.js"),
     ("deno", "Deno"),
@@ -52,6 +60,8 @@ pub(super) struct RuntimeState {
     has_new_thread: bool,
     /// Whether its files have been compared with [`UNPREEMPTED`].
     is_classified: bool,
+    /// Whether one of those files is named after Ruby.
+    is_named_ruby: bool,
     driver: Option<Box<Driver>>,
     budget: Budget,
 }
@@ -60,13 +70,15 @@ pub(super) struct RuntimeState {
 enum Driver {
     Go(Go),
     Python(Python),
+    Ruby(Ruby),
     Java(Jvm),
+    Dotnet(Dotnet),
 }
 
 /// How a thread gives way to others after its turn.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Pause {
-    /// It is at the bytecode with this key, which is a preemption point.
+    /// It is at the bytecode or the instruction with this key, which is a preemption point.
     Point { key: u64 },
     /// It is held at a bytecode for this long.
     Hold(Nanos),
@@ -107,12 +119,16 @@ pub(super) fn note_new_thread(call: &mut Call<'_>) {
     let areas = call.kernel.tasks.memory(call.space).areas();
     let code = areas.filter(|area| area.protection & PROT_EXEC != 0);
     for file in Vec::from_iter(code.filter_map(|area| area.file)) {
-        let runtime = unpreempted_runtime(&fs::path_of(call.kernel, file.id));
-        call.kernel.scheduler.unpreempted_runtimes.extend(runtime);
+        match runtime_of_file(&fs::path_of(call.kernel, file.id)) {
+            // Other implementations of Ruby use the same names, so this depends on `attach`.
+            Some("Ruby") => state(call).is_named_ruby = true,
+            Some("Java" | ".NET") if MACHINE == "x86_64" => {}
+            other => call.kernel.scheduler.unpreempted_runtimes.extend(other),
+        }
     }
 }
 
-fn unpreempted_runtime(path: &str) -> Option<&'static str> {
+fn runtime_of_file(path: &str) -> Option<&'static str> {
     let name = path.rsplit('/').next()?;
     // A version or an extension may follow, as in `libruby-3.1.so.3.1` and `beam.smp`.
     let matches = |file: &str| {
@@ -123,16 +139,24 @@ fn unpreempted_runtime(path: &str) -> Option<&'static str> {
         })
     };
     let (_, runtime) = UNPREEMPTED.iter().find(|(file, _)| matches(file))?;
-    let has_driver = *runtime == "Java" && MACHINE == "x86_64";
-    (!has_driver).then_some(runtime)
+    Some(runtime)
 }
 
 fn attach(call: &mut Call<'_>) -> Option<Driver> {
     Some(match call.platform.runtime(call.space)? {
         Runtime::Go { preempt_flag } => Driver::Go(Go::new(preempt_flag)),
         Runtime::Python => Driver::Python(Python::attach(call)?),
+        Runtime::Ruby => Driver::Ruby(Ruby::attach(call)?),
         Runtime::Java => Driver::Java(Jvm::attach(call)?),
+        Runtime::Dotnet => Driver::Dotnet(Dotnet::attach(call)?),
     })
+}
+
+/// Tells a survey that the caller's machine needs schedules even if the platform finds no sites.
+const fn note_hidden_points(call: &mut Call<'_>) {
+    if let Some(census) = &mut call.kernel.scheduler.survey {
+        census.has_hidden_points = true;
+    }
 }
 
 pub(super) fn is_attached(call: &mut Call<'_>) -> bool {
@@ -141,6 +165,18 @@ pub(super) fn is_attached(call: &mut Call<'_>) -> bool {
 
 const fn is_searching(call: &Call<'_>) -> bool {
     call.kernel.scheduler.holds.schedule.is_some()
+}
+
+/// Whether another thread of the caller's process is ready to run, or will be `within` this time.
+fn has_rival(call: &Call<'_>, within: Nanos) -> bool {
+    let tasks = &call.kernel.tasks;
+    let soon = call.kernel.now() + within;
+    tasks.tids(call.pid).into_iter().any(|tid| tid != call.tid && tasks.is_ready(tid, soon))
+}
+
+/// Whether a trap has another cause than a tripwire that has since been removed from the turn.
+fn ends_turn(trap: &Trap, turn: &Turn) -> bool {
+    *trap != Trap::Reached || turn.tripwires.iter().any(|tripwire| tripwire.visits == 0)
 }
 
 /// Runs one turn of the caller. If that ends at a bytecode, the trap is [`Trap::Reached`]. The
@@ -157,10 +193,15 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> (Trap, Option<Pause>)
     let has_new_thread = is_wanted && std::mem::take(&mut state(call).has_new_thread);
     if has_new_thread && state(call).driver.is_none() {
         state(call).driver = attach(call).map(Box::new);
+        if state(call).is_named_ruby && !is_attached(call) {
+            call.kernel.scheduler.unpreempted_runtimes.insert("Ruby");
+        }
     }
     match state(call).driver.as_deref() {
         Some(Driver::Python(_)) => python::run(call, turn),
         Some(Driver::Java(_)) => java::run(call, turn, has_new_thread),
+        Some(Driver::Ruby(_)) => ruby::run(call, turn),
+        Some(Driver::Dotnet(_)) => dotnet::run(call, turn),
         Some(Driver::Go(_)) | None => (interleaving::run(call, turn), None),
     }
 }
@@ -185,7 +226,7 @@ pub(super) fn apply(call: &mut Call<'_>, pause: Pause) {
 pub(super) fn at_point(call: &mut Call<'_>, key: u64) {
     let yields = with_driver(call, |driver, call| match driver {
         Driver::Go(go) => Some(go.at_point(call, key)),
-        Driver::Python(_) | Driver::Java(_) => None,
+        Driver::Python(_) | Driver::Ruby(_) | Driver::Java(_) | Driver::Dotnet(_) => None,
     });
     if yields == Some(true) {
         interleaving::note_yield(call);
@@ -211,16 +252,19 @@ pub(super) fn actor(call: &mut Call<'_>) -> Actor {
             Driver::Java(jvm) if jvm.current_class(call).is_none() => Actor::Runtime,
             Driver::Java(_) => Actor::Script,
             Driver::Python(python) => python.actor(call),
+            Driver::Ruby(ruby) => ruby.actor(call),
+            Driver::Dotnet(_) => Dotnet::actor(call),
         })
     });
     actor.unwrap_or(Actor::Thread)
 }
 
-/// The caller's frames in Java or Python, innermost first. Empty for other programs.
+/// The caller's frames in Java, Python or Ruby, innermost first. Empty for other programs.
 pub(super) fn stack(call: &mut Call<'_>) -> Vec<Frame> {
     let frames = with_driver(call, |driver, call| match driver {
         Driver::Java(jvm) => Some(jvm.stack(call)),
-        Driver::Go(_) => Some(Vec::new()),
+        Driver::Ruby(ruby) => Some(Vec::from_iter(ruby.frame(call))),
+        Driver::Go(_) | Driver::Dotnet(_) => Some(Vec::new()),
         Driver::Python(_) => None,
     });
     frames.unwrap_or_else(|| super::python::stack(call))
@@ -240,7 +284,7 @@ mod tests {
             ("/usr/bin/node-exporter", None),
             ("/node/bundler", None),
         ] {
-            assert_eq!(unpreempted_runtime(path), runtime, "{path}");
+            assert_eq!(runtime_of_file(path), runtime, "{path}");
         }
     }
 }

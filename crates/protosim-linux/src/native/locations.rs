@@ -16,7 +16,7 @@ use crate::CodeLocation;
 #[derive(Debug)]
 enum Target {
     Code(CodeLocation),
-    /// The kernel names these itself, to preempt Python code.
+    /// The kernel names these itself, to preempt Python and Ruby code.
     Bytecodes(Dispatches),
 }
 

@@ -128,7 +128,7 @@ impl Program {
         *self.runtime.get_or_init(|| runtime::detect(self))
     }
 
-    /// The offsets of some of CPython's jumps to the next bytecode. Other programs have none.
+    /// The offsets of some jumps to the next bytecode. Only interpreters have any.
     pub(super) fn dispatches(&self, Dispatches { first, stride }: Dispatches) -> Vec<u64> {
         let all = self.dispatches.get_or_init(|| runtime::bytecode_dispatches(self));
         all.iter().copied().skip(first).step_by(stride).collect()

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::hooks::Hooks;
 use self::layout::Layout;
 use super::budget::{Budget, HOLD_COST};
-use super::{Driver, Pause, budget, is_searching, with_driver};
+use super::{Driver, Pause, budget, is_searching, note_hidden_points, with_driver};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::{MILLISECOND, Nanos};
@@ -102,9 +102,7 @@ impl Jvm {
         if MACHINE != "x86_64" {
             return None;
         }
-        if let Some(census) = &mut call.kernel.scheduler.survey {
-            census.has_java = true;
-        }
+        note_hidden_points(call);
         Some(Self {
             layout: Layout::read(call)?,
             hooks: None,

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::modules::{Modules, Origin};
 use super::budget::HOLD_COST;
-use super::{Actor, Driver, Pause, budget, is_searching, with_driver};
+use super::{Actor, Driver, Pause, budget, ends_turn, has_rival, is_searching, with_driver};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::{MILLISECOND, Nanos};
@@ -102,11 +102,6 @@ fn run_traced(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
     interleaving::run(call, turn)
 }
 
-/// Whether a trap has another cause than a tripwire that has since been removed from the turn.
-fn ends_turn(trap: &Trap, turn: &Turn) -> bool {
-    *trap != Trap::Reached || turn.tripwires.iter().any(|tripwire| tripwire.visits == 0)
-}
-
 fn with_python<T>(call: &mut Call<'_>, work: impl FnOnce(&mut Python, &mut Call<'_>) -> T) -> T {
     let result = with_driver(call, |driver, call| {
         let Driver::Python(python) = driver else { return None };
@@ -128,7 +123,8 @@ impl Python {
 
     /// Where the caller stops next, if another thread could take over.
     fn tripwire(&mut self, call: &mut Call<'_>) -> Option<Tripwire> {
-        if !is_searching(call) || budget(call).left() == 0 || !has_rival(call) {
+        // A thread that waits for the GIL has a short timeout.
+        if !is_searching(call) || budget(call).left() == 0 || !has_rival(call, SWITCH_INTERVAL) {
             return None;
         }
         self.draws += 1;
@@ -199,11 +195,4 @@ impl Python {
             None => Actor::Thread,
         }
     }
-}
-
-/// Whether another thread waits for the GIL, or may soon. Such a wait has a short timeout.
-fn has_rival(call: &Call<'_>) -> bool {
-    let tasks = &call.kernel.tasks;
-    let soon = call.kernel.now() + SWITCH_INTERVAL;
-    tasks.tids(call.pid).into_iter().any(|tid| tid != call.tid && tasks.is_ready(tid, soon))
 }

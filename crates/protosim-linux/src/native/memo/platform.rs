@@ -64,6 +64,8 @@ enum RuntimeDef {
     Go { preempt_flag: u64 },
     Python,
     Java,
+    Ruby,
+    Dotnet,
 }
 
 #[derive(Serialize, serde::Deserialize)]

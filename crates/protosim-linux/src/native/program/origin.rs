@@ -5,7 +5,7 @@
 //! prefixes.
 
 use super::function::Function;
-use super::runtime::PYTHON_INTERPRETER;
+use super::runtime::{PYTHON_INTERPRETER, RUBY_SYMBOL};
 use crate::native::elf::Elf;
 
 /// Where code comes from. Later variants are more likely to have the bug.
@@ -23,8 +23,9 @@ const RUNTIME_FILES: &str = "ld- libc. libcrypto libdl. libgcc_s. libjemalloc li
     libpthread. librt. libssl libstdc++ libc++ libtcmalloc libz. libjava. libjli. libnet. libnio. \
     libjimage. libmanagement. libverify. libclrjit. libcoreclr. beam.smp";
 
-/// The JVM, its `libzip` and Node.js define one of these.
-const RUNTIME_SYMBOLS: [&str; 3] = ["JNI_CreateJavaVM", "ZIP_Open", "napi_create_function"];
+/// The JVM, its `libzip`, Node.js and Ruby define one of these.
+const RUNTIME_SYMBOLS: [&str; 4] =
+    ["JNI_CreateJavaVM", "ZIP_Open", "napi_create_function", RUBY_SYMBOL];
 
 const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context crypto database \
     debug embed encoding errors expvar flag fmt go hash html image index internal io iter log maps \

@@ -12,6 +12,13 @@ pub(super) const PYTHON_INTERPRETER: &str = "_PyEval_EvalFrameDefault";
 /// From 3.14 on, CPython can be built with one function for each bytecode.
 const PYTHON_BYTECODE_PREFIX: &str = "_TAIL_CALL_";
 
+pub(super) const RUBY_SYMBOL: &str = "rb_thread_schedule";
+
+/// Distributions strip the name of Ruby's interpreter loop. It is a function of at least this size,
+/// and with at least this many computed jumps. Stops in another such function would do no harm.
+const RUBY_INTERPRETER_SIZE: u64 = 8 << 10;
+const RUBY_DISPATCHES_MIN: usize = 64;
+
 pub(super) fn detect(program: &Program) -> Option<Runtime> {
     let elf = program.elf()?;
     if elf.export(PYTHON_INTERPRETER).is_some() {
@@ -19,6 +26,12 @@ pub(super) fn detect(program: &Program) -> Option<Runtime> {
     }
     if elf.export("gHotSpotVMStructs").is_some() {
         return Some(Runtime::Java);
+    }
+    if elf.export(RUBY_SYMBOL).is_some() && !ruby_dispatches(program).is_empty() {
+        return Some(Runtime::Ruby);
+    }
+    if program.file_name() == "libcoreclr.so" {
+        return Some(Runtime::Dotnet);
     }
 
     // Listing all functions is slow, so rule out other languages first.
@@ -30,11 +43,34 @@ pub(super) fn detect(program: &Program) -> Option<Runtime> {
     Some(Runtime::Go { preempt_flag })
 }
 
-/// The offsets of the jumps with which CPython proceeds to the next bytecode, in order.
+/// The offsets of the jumps with which an interpreter proceeds to the next bytecode, in order.
 pub(super) fn bytecode_dispatches(program: &Program) -> Vec<u64> {
-    if program.runtime() != Some(Runtime::Python) {
-        return Vec::new();
+    match program.runtime() {
+        Some(Runtime::Python) => python_dispatches(program),
+        Some(Runtime::Ruby) => ruby_dispatches(program),
+        Some(Runtime::Go { .. } | Runtime::Java | Runtime::Dotnet) | None => Vec::new(),
     }
+}
+
+/// These include the returns from the interpreter. A C method such as `Mutex#synchronize` checks
+/// for interrupts after its block, and no bytecode lies between that check and the block's own.
+fn ruby_dispatches(program: &Program) -> Vec<u64> {
+    let mut offsets = Vec::new();
+    for function in program.functions() {
+        if function.size() < RUBY_INTERPRETER_SIZE {
+            continue;
+        }
+        let jumps = sites::computed_jumps(program.bytes(), &function.range);
+        if jumps.len() >= RUBY_DISPATCHES_MIN {
+            offsets.extend(jumps);
+            offsets.extend(sites::returns(program.bytes(), &function.range));
+        }
+    }
+    offsets.sort_unstable();
+    offsets
+}
+
+fn python_dispatches(program: &Program) -> Vec<u64> {
     // Optimizers split the interpreter into parts with suffixes, such as `.cold`.
     let prefixes = [PYTHON_INTERPRETER, PYTHON_BYTECODE_PREFIX];
     let functions = program.functions().iter();

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::abi::*;
 use crate::call::Call;
-use crate::platform::{Registers, Trap, Turn};
+use crate::platform::Registers;
+use crate::process::runtime::invoke::{self, SCRATCH_DEPTH};
 use crate::process::runtime::peek;
 
 /// The top-level packages of test frameworks. Plugins of pytest have a prefix instead.
@@ -41,9 +41,6 @@ const LIBRARIES: [&str; 16] = [
 const TYPE_OFFSET: u64 = 8;
 const STRING_FLAGS_OFFSET: u64 = 32;
 const IS_ASCII: u64 = 1 << 6;
-
-/// The results of a getter lie this far below the stack pointer, and its frame below them.
-const SCRATCH_DEPTH: u64 = RED_ZONE + 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
@@ -90,7 +87,9 @@ impl Modules {
 
     /// The origin of the caller's innermost frame. The caller must be between two bytecodes.
     pub(super) fn current(&mut self, call: &mut Call<'_>) -> Origin {
-        let Some(globals) = invoke(call, self.get_globals, &[]) else { return Origin::Library };
+        let Some(globals) = invoke::pointer(call, self.get_globals, &[]) else {
+            return Origin::Library;
+        };
         if let Some(origin) = self.origins.get(&globals) {
             return *origin;
         }
@@ -107,7 +106,7 @@ impl Modules {
         let position = call.thread().registers[Registers::SP].checked_sub(SCRATCH_DEPTH)?;
         let value = position + 8;
         call.write(position, &[0; 16]).ok()?;
-        invoke(call, self.next_item, &[globals, position, 0, value])?;
+        invoke::pointer(call, self.next_item, &[globals, position, 0, value])?;
 
         // Anything but an ASCII string would make the next getter allocate, or raise an exception.
         let name = peek::word(call, value, 0)?;
@@ -116,32 +115,7 @@ impl Modules {
         {
             return None;
         }
-        let text = invoke(call, self.as_utf8, &[name])?;
+        let text = invoke::pointer(call, self.as_utf8, &[name])?;
         peek::c_string(call, text)
     }
-}
-
-/// Runs a C function on the caller's stack, and keeps the caller's registers. Returns `None` for a
-/// result of zero.
-fn invoke(call: &mut Call<'_>, function: u64, arguments: &[u64]) -> Option<u64> {
-    let mut registers = call.thread().registers;
-    registers[Registers::SP] = registers[Registers::SP].checked_sub(SCRATCH_DEPTH)?;
-    registers.enter_function(function);
-    for (index, argument) in Registers::C_ARGUMENTS.into_iter().zip(arguments) {
-        registers[index] = *argument;
-    }
-    if let Some(return_address) = registers.return_to_null() {
-        call.write(return_address, &[0; 8]).ok()?;
-    }
-
-    let area = call.thread().vector_area;
-    let vectors = call.vector_address(area);
-    call.platform.save_vectors(call.space, vectors);
-    let turn = &mut Turn::new(call.kernel.clocks, call.kernel.seed);
-    let trap = call.platform.run(call.space, &mut registers, turn);
-    call.platform.load_vectors(call.space, Some(vectors));
-
-    let has_returned = matches!(trap, Trap::Fault { .. }) && registers[Registers::PC] == 0;
-    let result = registers[Registers::RESULT];
-    (has_returned && result != 0).then_some(result)
 }

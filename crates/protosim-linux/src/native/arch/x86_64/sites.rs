@@ -67,6 +67,14 @@ pub(crate) fn computed_jumps(bytes: &[u8], function: &Range<u64>) -> Vec<u64> {
     offsets.filter(|offset| super::is_dispatch(&bytes[*offset as usize..])).collect()
 }
 
+/// The offsets of a function's return instructions.
+pub(crate) fn returns(bytes: &[u8], function: &Range<u64>) -> Vec<u64> {
+    decode(bytes, function)
+        .filter(|instruction| instruction.mnemonic() == Mnemonic::Ret)
+        .map(|instruction| instruction.ip())
+        .collect()
+}
+
 /// The offset, within its structure, of the first one-byte field that a function writes.
 pub(crate) fn first_byte_store(bytes: &[u8], function: &Range<u64>) -> Option<u64> {
     let store = decode(bytes, function).find(|instruction| {
