@@ -32,6 +32,9 @@ const UNIT: usize = 7;
 /// How many functions are examined to find the start of Go's code.
 const PROBES: usize = 64;
 
+/// Go's own linker lists C code first, such as that of the package `net`. It has other padding.
+const FIRST_PROBE: usize = 64;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Version {
     Go1_2,
@@ -77,7 +80,8 @@ impl<'a> Table<'a> {
     }
 
     fn parse(bytes: &'a [u8]) -> Option<Self> {
-        let count = number(bytes, 8, 1).filter(|count| (PROBES..bytes.len()).contains(count))?;
+        let count = number(bytes, 8, 1)
+            .filter(|count| (FIRST_PROBE + PROBES..bytes.len()).contains(count))?;
         // From Go 1.16 on, the header lists the offsets of five parts, starting at the word
         // `first`.
         let (version, first) = match bytes[0] {
@@ -111,7 +115,8 @@ impl<'a> Table<'a> {
     /// Finds the code. The header has its address only in some versions, and perhaps only after a
     /// relocation. But almost every function follows the padding of the last one.
     fn locate(self, elf: &Elf<'_>) -> Option<Self> {
-        let starts: Vec<_> = (0..PROBES).map(|index| self.start(index)).collect::<Option<_>>()?;
+        let probes = FIRST_PROBE..FIRST_PROBE + PROBES;
+        let starts: Vec<_> = probes.map(|index| self.start(index)).collect::<Option<_>>()?;
         let is_start = |offset| arch::is_between_functions(elf.bytes(), offset);
         let fits = |base: &u64| {
             let mut misses = starts.iter().filter(|start| !is_start(base.wrapping_add(**start)));

@@ -32,6 +32,9 @@ const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context cr
     math mime net os path plugin reflect regexp runtime slices sort strconv strings sync syscall \
     testing text time type unicode unique vendor weak";
 
+/// Go's own linker gives this name to the C code of the runtime.
+const GO_C_CODE: &str = "runtime/cgo(";
+
 const GO_TEST_FRAMEWORKS: [&str; 6] = [
     "github.com/davecgh/go-spew/",
     "github.com/google/go-cmp/",
@@ -89,7 +92,8 @@ impl Origin {
     /// This needs no demangling.
     pub(crate) fn is_runtime(Function { symbol, is_go, .. }: &Function) -> bool {
         if !is_go {
-            return ALLOCATORS.iter().any(|prefix| symbol.starts_with(prefix));
+            return symbol.starts_with(GO_C_CODE)
+                || ALLOCATORS.iter().any(|prefix| symbol.starts_with(prefix));
         }
         // The arguments of a generic function name other packages.
         let symbol = symbol.split_once('[').map_or(&**symbol, |(name, _)| name);
