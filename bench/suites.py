@@ -20,6 +20,7 @@ import time
 from pathlib import Path
 
 ENOUGH_SCHEDULES = 20
+ENOUGH_DIRECTED = 3
 SEQUENTIAL = {"clock", "randomness"}
 
 # The announcement of a warning, or its row in the summary.
@@ -89,13 +90,19 @@ def measure(suite, args):
 
 
 def depth(summary):
-    """How many of the concurrent tests have had enough schedules."""
+    """How many schedules the concurrent tests have had, and how many of them have had enough."""
     tests = json.loads(summary.read_text()).get("tests", {}).values()
     listed = [test for test in tests if "profile" in test]
     concurrent = [test for test in listed if set(test["profile"]["uses"]) - SEQUENTIAL]
     enough = sum(test["schedules"] >= ENOUGH_SCHEDULES for test in concurrent)
     flaky = sum(test["failed"] > 0 and test["passed"] > 0 for test in tests)
-    return {"searched": f"{enough}/{len(concurrent)}", "flaky": flaky}
+    directed = sum(test.get("directed", 0) >= ENOUGH_DIRECTED for test in concurrent)
+    return {
+        "schedules": sum(test["schedules"] for test in concurrent),
+        "directed": f"{directed}/{len(concurrent)}",
+        "searched": f"{enough}/{len(concurrent)}",
+        "flaky": flaky,
+    }
 
 
 def main():

@@ -20,6 +20,7 @@ use crate::calm_run::CalmRun;
 use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::scenario::SpinLoop;
+use crate::suite::Selection;
 
 #[derive(Clone, Copy, Debug)]
 enum Entry<'a> {
@@ -32,7 +33,7 @@ enum Entry<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scope<'a> {
     /// One test of a suite, or else the whole workload.
-    pub(crate) test: Option<&'a str>,
+    pub(crate) test: Option<&'a Selection>,
     pub(crate) runs_max: u64,
 }
 
@@ -52,6 +53,7 @@ struct StoredSurvey {
     has_python: bool,
     has_long_sleeps: bool,
     clock_readings: Vec<u64>,
+    timeouts: Vec<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -65,6 +67,7 @@ struct SiteDef {
     machines: Vec<u8>,
     #[serde(with = "SharingDef")]
     sharing: Sharing,
+    synchronizes: bool,
     is_own: bool,
     visits: u32,
     crowd: u32,
@@ -101,17 +104,25 @@ pub(crate) fn save_spin_loops(config: &Config, loops: &[SpinLoop]) {
 
 /// The result that a survey would have, if an earlier command has made it with the same inputs.
 pub(crate) fn survey(cluster: &Cluster, scope: Scope<'_>) -> Option<Survey> {
-    let StoredSurvey { sites, has_python, has_long_sleeps, clock_readings } =
+    let StoredSurvey { sites, has_python, has_long_sleeps, clock_readings, timeouts } =
         read_study(cluster, Entry::Survey(scope))?;
     let sites = sites.into_iter().map(|StoredSite(site)| site).collect();
-    Some(Survey { sites, unmatched: Vec::new(), has_python, has_long_sleeps, clock_readings })
+    Some(Survey {
+        sites,
+        unmatched: Vec::new(),
+        has_python,
+        has_long_sleeps,
+        clock_readings,
+        timeouts,
+    })
 }
 
 pub(crate) fn save_survey(cluster: &Cluster, scope: Scope<'_>, survey: &Survey) {
-    let Survey { sites, unmatched, has_python, has_long_sleeps, clock_readings } = survey.clone();
+    let Survey { sites, unmatched, has_python, has_long_sleeps, clock_readings, timeouts } =
+        survey.clone();
     if unmatched.is_empty() {
         let sites = sites.into_iter().map(StoredSite).collect();
-        let stored = StoredSurvey { sites, has_python, has_long_sleeps, clock_readings };
+        let stored = StoredSurvey { sites, has_python, has_long_sleeps, clock_readings, timeouts };
         write_study(cluster, Entry::Survey(scope), stored);
     }
 }

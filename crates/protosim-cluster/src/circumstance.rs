@@ -38,6 +38,19 @@ pub enum Circumstance {
     /// Python's threads ask for the interpreter's lock as soon as its holder is held, instead of
     /// after 5 ms. A schedule then reorders them in next to no time.
     QuickSwitches,
+    /// One random draw of a test falls into the lowest or the highest thousandth of its range. Only
+    /// the plugins for Python and Node.js can arrange that, and only for a test with its own seed.
+    ExtremeDraw(ExtremeDraw),
+}
+
+/// The random draw that takes an extreme value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ExtremeDraw {
+    /// The number of the test's draws that come first.
+    pub after: u32,
+    /// Whether the value is high rather than low.
+    pub high: bool,
 }
 
 impl Circumstance {
@@ -54,6 +67,7 @@ impl Circumstance {
             Self::ReusedPorts => "ports",
             Self::Interleaving(_) => "interleaving",
             Self::QuickSwitches => "quick switches",
+            Self::ExtremeDraw(_) => "extreme draw",
         }
     }
 
@@ -74,7 +88,8 @@ impl Circumstance {
             | Self::CoarseFileTimes
             | Self::ReusedPorts
             | Self::Interleaving(_)
-            | Self::QuickSwitches => None,
+            | Self::QuickSwitches
+            | Self::ExtremeDraw(_) => None,
         }
     }
 
@@ -100,18 +115,20 @@ impl Circumstance {
             | Self::CoarseFileTimes
             | Self::ReusedPorts
             | Self::Interleaving(_)
-            | Self::QuickSwitches => None,
+            | Self::QuickSwitches
+            | Self::ExtremeDraw(_) => None,
         }
     }
 
-    /// Does the kernel's part. Clocks and variables are set elsewhere.
+    /// Does the kernel's part. Clocks, variables and draws are set elsewhere.
     pub(crate) fn apply(&self, kernel: &mut Machine, seed: Seed) {
         match self {
             Self::Date(_)
             | Self::Phase(_)
             | Self::Uptime(_)
             | Self::TimeZone(_)
-            | Self::HashSeed(_) => {}
+            | Self::HashSeed(_)
+            | Self::ExtremeDraw(_) => {}
             Self::Processors(count) => kernel.config_mut().processors = *count,
             Self::CoarseFileTimes => kernel.config_mut().has_coarse_file_times = true,
             Self::ReusedPorts => kernel.config_mut().reuses_ports = true,

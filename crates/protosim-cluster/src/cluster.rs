@@ -26,7 +26,7 @@ use crate::pool::{Pool, lock};
 use crate::round_trips::RoundTrip;
 use crate::scenario::{self, Scenario, Settings};
 use crate::search::Searches;
-use crate::suite::{Inventory, TakeInventory};
+use crate::suite::{Inventory, Selection, TakeInventory};
 use crate::suspicion::Experience;
 use crate::tap::Tap;
 use crate::workload::Workload;
@@ -109,7 +109,9 @@ pub(crate) struct Learned {
     pub(crate) audits: BTreeMap<(u64, u128, HealthProperty), Vec<Finding>>,
     /// Decides which warning signs of a run are suspicious.
     pub(crate) experience: Experience,
-    pub(crate) test_surveys: BTreeMap<String, Arc<Survey>>,
+    pub(crate) test_surveys: BTreeMap<Selection, Arc<Survey>>,
+    /// The batches that have failed, by their seeds.
+    pub(crate) failed_batches: BTreeMap<u64, Scenario>,
     /// The debugging tools for the next run.
     pub(crate) tap: Option<Box<dyn Tap>>,
     pub(crate) inspection_error: Option<Diagnostic>,

@@ -34,7 +34,7 @@ use crate::round_trips::RoundTrip;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::search::Study;
 use crate::simulation::{self, Booted, Checkpoints, Observers, Simulation};
-use crate::suite::TestProfile;
+use crate::suite::{Selection, TestProfile};
 use crate::suspicion::{WarningSign, Watchlist};
 use crate::syscall_log::SyscallLog;
 use crate::tap::Tap;
@@ -56,6 +56,7 @@ struct BootKey {
     settings: Settings,
     date: Option<Date>,
     test: Option<String>,
+    neighbor: Option<String>,
 }
 
 impl BootKey {
@@ -64,6 +65,7 @@ impl BootKey {
             ends_before_services: section.boot,
             date: section.date,
             test: section.test.clone(),
+            neighbor: section.neighbor.clone(),
             settings: cluster.complete(&section.settings),
         }
     }
@@ -168,7 +170,12 @@ impl Worker {
         let is_search = purpose == Purpose::Search && !controls.is_trial;
         // An inventory stops its costly tests on purpose, and reports the failures of the others.
         if is_search && scenario.cluster.inventory.is_none() {
-            self.cancellation.watch(Watchlist::new(cluster, scenario.reported_seed()));
+            let watchlist = Watchlist::new(cluster, scenario.reported_seed());
+            // A batch goes on after a failure, which is announced once it has been confirmed.
+            if scenario.cluster.batch.is_some() {
+                watchlist.mute();
+            }
+            self.cancellation.watch(watchlist);
         }
         let attempt = |worker: &mut Self, booted, observers: &mut Observers| {
             worker.run_once(cluster, booted, scenario, controls, observers)
@@ -182,7 +189,7 @@ impl Worker {
         if self.cancellation.has_struck() {
             let details = outcome.programs.take();
             withdraw_verdict(&mut outcome, Verdict::unfinished());
-            if scenario.cluster.inventory.is_some() && !self.cancellation.is_shared() {
+            if scenario.cluster.times_each_test() && !self.cancellation.is_shared() {
                 outcome.programs = details;
             }
         } else if !outcome.is_cut_short && has_lasting_spin_loops(cluster, scenario) {
@@ -241,8 +248,7 @@ impl Worker {
 
         let mut outcome;
         let timer = self.accounts.timer();
-        // In an inventory, each test restarts the timer.
-        timer.set(scenario.cluster.inventory.is_none().then(coarse_time));
+        timer.set((!scenario.cluster.times_each_test()).then(coarse_time));
         self.cancellation.limit(controls.time_limit.map(|limit| (timer, limit)));
         (outcome, *observers) = run.finish_with(controls);
         self.cancellation.limit(None);
@@ -315,7 +321,7 @@ impl Worker {
     fn after_boot<T>(
         &mut self,
         cluster: &Arc<Cluster>,
-        test: Option<String>,
+        selection: Option<Selection>,
         purpose: Purpose,
         work: impl Fn(&mut Self, Booted) -> T,
     ) -> T {
@@ -324,7 +330,11 @@ impl Worker {
             let result = work(worker, booted);
             worker.new_spin_loop().is_none().then_some(result)
         };
-        let section = Section { test, ..Section::of(&cluster.config) };
+        let mut section = Section::of(&cluster.config);
+        if let Some(Selection { test, neighbor }) = selection {
+            section.test = Some(test);
+            section.neighbor = neighbor;
+        }
         self.retry(cluster, &section, purpose, &mut Observers::default(), attempt)
     }
 
@@ -420,6 +430,10 @@ impl Worker {
         if let Some(reason) = cluster.host_changes().stop_reason() {
             return Booted::failed(Verdict::Unknown(reason));
         }
+        if section.batch.is_some() && section.order.is_none() {
+            let reason = "the seed belongs to a batch of tests, which only `replay` can repeat";
+            return Booted::failed(Verdict::Unknown(reason.to_owned()));
+        }
         if self.host.is_cancelled() {
             return Booted::failed(Verdict::unfinished());
         }
@@ -512,16 +526,18 @@ impl Cluster {
         })
     }
 
-    /// The code that one test of a suite executes. The first call for each test takes a few runs.
-    pub fn survey_of_test(self: &Arc<Self>, test: &str) -> Arc<Survey> {
-        if let Some(survey) = lock(&self.learned).test_surveys.get(test) {
+    /// The code that one test of a suite executes, with its `neighbor` if it has one. The first call
+    /// for each of these takes a few runs.
+    pub fn survey_of_test(self: &Arc<Self>, test: &str, neighbor: Option<&str>) -> Arc<Survey> {
+        let selection = Selection { test: test.to_owned(), neighbor: neighbor.map(str::to_owned) };
+        if let Some(survey) = lock(&self.learned).test_surveys.get(&selection) {
             return Arc::clone(survey);
         }
-        let name = test.to_owned();
-        self.after_boot(Some(name.clone()), move |worker, cluster, booted| {
-            let survey = Arc::new(simulation::survey(cluster, &worker.host, booted, Some(&name)));
+        self.after_boot(Some(selection.clone()), move |worker, cluster, booted| {
+            let survey =
+                Arc::new(simulation::survey(cluster, &worker.host, booted, Some(&selection)));
             if !worker.cancellation.has_struck() && worker.new_spin_loop().is_none() {
-                lock(&cluster.learned).test_surveys.insert(name.clone(), Arc::clone(&survey));
+                lock(&cluster.learned).test_surveys.insert(selection.clone(), Arc::clone(&survey));
             }
             survey
         })
@@ -530,11 +546,12 @@ impl Cluster {
     /// Lets any worker do the `work` of a survey.
     fn after_boot<T: Send + 'static>(
         self: &Arc<Self>,
-        test: Option<String>,
+        selection: Option<Selection>,
         work: impl Fn(&mut Worker, &Arc<Self>, Booted) -> T + Send + 'static,
     ) -> T {
-        self.on_worker(test.clone(), move |worker, cluster| {
-            worker.after_boot(cluster, test, Purpose::Survey, |worker, booted| {
+        let test = selection.as_ref().map(|selection| selection.test.clone());
+        self.on_worker(test, move |worker, cluster| {
+            worker.after_boot(cluster, selection, Purpose::Survey, |worker, booted| {
                 work(worker, cluster, booted)
             })
         })
@@ -606,6 +623,10 @@ impl Study for Arc<Cluster> {
 
     fn has_python(&self) -> bool {
         self.survey().has_python
+    }
+
+    fn timeouts(&self) -> &[u64] {
+        &self.survey().timeouts
     }
 
     fn tests(&self) -> Vec<(String, TestProfile)> {

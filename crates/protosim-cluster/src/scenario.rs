@@ -14,6 +14,7 @@ use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut;
+use protosim_kernel::platform::Activation;
 use protosim_kernel::{CrashState, Machine, Persistence};
 use protosim_linux::CodeLocation;
 use schemars::JsonSchema;
@@ -22,7 +23,7 @@ use serde_json::Value;
 
 use crate::circumstance::Circumstance;
 use crate::config::{Config, Date, FaultKind};
-use crate::suite::TEST_ORDER;
+use crate::suite::{NEIGHBOR, TEST_ORDER};
 use crate::workload::Workload;
 
 /// The maximum number of bytes in a value.
@@ -70,7 +71,15 @@ pub(crate) fn preemption_points<E>(step: &Step<Action<E>>) -> &[String] {
 /// Why the code locations of a step are invalid, if they are.
 pub(crate) fn invalid_code_location<E>(step: &Step<Action<E>>) -> Option<String> {
     let is_activation = |point: &String| matches!(point.parse(), Ok(CodeLocation::Activation(_)));
+    let follows_waits =
+        |at: &String| Activation::named(at).is_some_and(Activation::is_wait_of_other_thread);
     let message = match step.action.fault() {
+        Some(Fault::Stall { at: Some(at), after, times, until_overtaken, all_threads, .. })
+            if follows_waits(at)
+                && (*after > 0 || *times != 1 || *until_overtaken || *all_threads) =>
+        {
+            "this stall takes only `span`, which limits all its holds together"
+        }
         Some(Fault::Stall { places: Some(_), at: Some(_), .. }) => "use either `places` or `at`",
         Some(Fault::Stall { times: 0, .. }) => "`times` starts at 1",
         Some(Fault::Stall { times: 2.., at: None, .. }) => "`times` has no effect without `at`",
@@ -107,12 +116,19 @@ pub struct Section {
     /// The only test of that command that runs. Time zero is just before it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub test: Option<String>,
+    /// Another test that begins at the same time, as its runner would start it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub neighbor: Option<String>,
     /// Set if its tests run one by one, to show what each of them uses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<InventoryPlan>,
     /// Set if some of its tests run together, or all of them in another order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<Order>,
+    /// Set if the tests of that order are a batch. Each test that is listed here gets the stalls and
+    /// the schedule of time zero afresh, as if it ran alone. The other tests get no delays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub batch: Option<BTreeSet<String>>,
     /// How its machine differs from the usual one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub circumstances: Vec<Circumstance>,
@@ -347,10 +363,18 @@ impl Section {
         self.search.as_deref().unwrap_or("unnamed")
     }
 
+    /// Whether each test restarts the limit of real time, and a run that reaches the limit still
+    /// has the results of the earlier tests.
+    pub(crate) const fn times_each_test(&self) -> bool {
+        self.inventory.is_some() || self.batch.is_some()
+    }
+
     /// The names of what it varies for a test command.
     pub(crate) fn varied(&self) -> BTreeSet<String> {
         let order = self.order.as_ref().map(|_| TEST_ORDER);
-        self.circumstances.iter().map(Circumstance::name).chain(order).map(str::to_owned).collect()
+        let neighbor = self.neighbor.as_ref().map(|_| NEIGHBOR);
+        let circumstances = self.circumstances.iter().map(Circumstance::name);
+        circumstances.chain(order).chain(neighbor).map(str::to_owned).collect()
     }
 
     /// All machines of a cluster, with the first settings.
@@ -485,6 +509,12 @@ impl sut::Cluster for Section {
                 Some(workload) => workload.validate(data, validation, &path.field(workload.name())),
                 None => validation.refuse(&path, format!("the cluster has no workload `{name}`")),
             }
+        }
+        if self.neighbor.is_some() && self.test.is_none() {
+            validation.refuse(&path.field("neighbor"), "this needs a `test`");
+        }
+        if self.batch.is_some() && self.order.is_none() {
+            validation.refuse(&path.field("batch"), "this needs an `order`");
         }
         if self.size > SIZE_MAX {
             validation.refuse(&path.field("size"), format!("expected at most {SIZE_MAX}"));

@@ -10,7 +10,7 @@ use protosim_engine::sut::SeedPlan;
 use crate::cluster::Cluster;
 use crate::scenario::{Drawn, InventoryPlan, Scenario, Section, Settings};
 use crate::search::{Draw, FixedStudy, Study};
-use crate::suite::TestStudy;
+use crate::suite::{CalmResult, TestStudy, Variation, is_seed_of_batch};
 
 /// How many consecutive seeds share one choice of parameters, and so one booted cluster.
 const DEFAULT_SEEDS_PER_BOOT: u32 = 16;
@@ -22,16 +22,40 @@ impl Cluster {
     /// runs.
     #[must_use]
     pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
-        let single = self.test_of(seed).map(|(test, profile)| TestStudy::new(self, test, profile));
-        let study: &dyn Study = match &single {
-            Some(single) => single,
-            None => self,
+        if self.config.load.lists_tests && is_seed_of_batch(seed) {
+            return self.batch(seed, overrides);
+        }
+        let Some((test, mut profile)) = self.test_of(seed) else {
+            return self.draw_with(seed, overrides, self);
         };
+        let neighbor = self.neighbor_of(&test, seed);
+        if neighbor.is_some() {
+            profile.uses.insert(Variation::Threads);
+        }
+        let mut scenario = if self.config.load.boots_runner && profile.has_shared_schedule(seed) {
+            if profile.result == CalmResult::Stopped {
+                profile.uses.extend([Variation::Sockets, Variation::Randomness]);
+            }
+            self.draw_shared(seed, overrides, &profile.uses)
+        } else {
+            let study = TestStudy::new(self, test.clone(), profile, neighbor.clone());
+            self.draw_with(seed, overrides, &study)
+        };
+        scenario.cluster.neighbor = neighbor;
+        scenario.cluster.test = Some(test);
+        scenario
+    }
+
+    /// Draws the scenario of a seed from what this `study` says about the programs.
+    pub(crate) fn draw_with(
+        self: &Arc<Self>,
+        seed: Seed,
+        overrides: &Overrides,
+        study: &dyn Study,
+    ) -> Scenario {
         let draw = Draw::new(&self.config, seed, overrides, study);
         let (search, mut scenario) = self.searches.draw(&draw);
-        if let Some(single) = &single {
-            scenario.cluster.test = Some(single.test.clone());
-        } else if self.config.load.lists_tests && seed.number() == 0 {
+        if self.config.load.lists_tests && seed.number() == 0 {
             let costly = self.inventory.get().map(|inventory| inventory.costly.clone());
             let without = costly.unwrap_or_default();
             scenario.cluster.inventory = Some(InventoryPlan { without });

@@ -195,6 +195,11 @@ impl Watchlist {
         }
     }
 
+    /// Keeps the user from being told about a suspicion while the run goes on.
+    pub(crate) fn mute(&self) {
+        self.announcement.replace(Announcement::Made);
+    }
+
     /// Forgets the signs so far, because the run starts again.
     pub(crate) fn restart(&self) {
         self.signs.take();

@@ -37,7 +37,7 @@ use crate::observer::Observer;
 use crate::oracle::Property;
 use crate::scenario::Scenario;
 use crate::simulation::{Run, Simulation, World};
-use crate::suite::{TestCounts, Timeline, UnattachedPlugin};
+use crate::suite::{Overlap, TestCounts, TestEffort, Timeline, UnattachedPlugin};
 
 /// A source of load for a cluster.
 #[expect(unused_variables, reason = "the names document the arguments")]
@@ -87,6 +87,9 @@ pub trait Workload: Debug + Send + Sync {
 
     /// Lets that suite go on to its next gate. It skips the test there unless that `is_selected`.
     fn open_gate(&self, world: &mut World, is_selected: bool) {}
+
+    /// Gets a second test ready, once the selected one is. The suite is at no gate until then.
+    fn add_neighbor(&self, world: &mut World, test: &str) {}
 
     /// Selects the part of its load that a drawn scenario runs, and times the faults to meet that
     /// part. It adds and removes no fault, and the result must stay a function of the seed.
@@ -251,6 +254,10 @@ pub struct Judgement {
     pub skipped_tests: Vec<String>,
     /// The results of the other tests, if only the timing of the run can make them fail.
     pub tests: BTreeMap<String, TestCounts>,
+    /// What the tests with a schedule of their own have cost and have yielded.
+    pub efforts: BTreeMap<String, TestEffort>,
+    /// The tests that the user's runner would start at the same time.
+    pub overlap: Option<Overlap>,
     /// The test during which a test command has crashed or hung.
     pub culprit: Option<String>,
     /// How a test command has spent its time.

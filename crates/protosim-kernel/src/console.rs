@@ -11,6 +11,7 @@ use crate::call::{Call, Outcome};
 use crate::descriptors::FileId;
 use crate::event::{Event, Job, Stream};
 use crate::kernel::Kernel;
+use crate::platform::Activation;
 use crate::poll::{self, Readiness};
 use crate::process::Pid;
 
@@ -46,6 +47,8 @@ pub(crate) struct Consoles {
     inputs: BTreeMap<Job, Input>,
     /// What each job has yet to read from `/dev/assertions`.
     pub(crate) answers: BTreeMap<Job, VecDeque<u8>>,
+    /// The thread that has last tried to read an answer.
+    pub(crate) answer_reader: Option<Pid>,
     /// The beginnings of lines whose end is still missing.
     lines: BTreeMap<(Job, Stream), Vec<u8>>,
     /// The thread that has last written to the standard error of each job.
@@ -79,6 +82,7 @@ pub(crate) fn read(
     size: usize,
 ) -> Outcome<Vec<u8>> {
     if let Console::Output(job, Stream::Assertions) = console {
+        call.kernel.consoles.answer_reader = Some(call.tid);
         let unread = call.kernel.consoles.answers.entry(job).or_default();
         // The next line may be meant for another process.
         let Some(end) = unread.iter().position(|byte| *byte == b'\n') else {
@@ -104,6 +108,9 @@ pub(crate) fn available(kernel: &Kernel, console: Console) -> u32 {
 /// Takes the output of a thread.
 pub(crate) fn write(kernel: &mut Kernel, thread: Pid, console: Console, bytes: &[u8]) -> u64 {
     let Console::Output(job, stream) = console else { return 0 };
+    if stream != Stream::Assertions {
+        kernel.tasks.thread(thread).last_act = Some(Activation::Output);
+    }
     if stream == Stream::Stderr {
         kernel.consoles.error_writers.insert(job, thread);
     } else if stream == Stream::Stdout && kernel.consoles.error_writers.get(&job) == Some(&thread) {

@@ -59,7 +59,7 @@ pub use fs::{
     LockGate, LockHold, LockKind, Lookups, Loss, LostContents, Metadata, Mount, Permissions,
     Persistence, STRICT_ONLY, SharedChange, Source, Storage,
 };
-pub use machine::{Census, Hold, Machine, Stall, Totals};
+pub use machine::{Census, Delays, Hold, Machine, Stall, Totals};
 pub use net::SocketChange;
 pub use net::listening::{ListenAddress, Listener};
 pub use net::resource::Resource;
@@ -73,6 +73,7 @@ pub use process::interleaving::{Burst, ThreadAction, ThreadStep};
 pub use process::members::Member;
 pub use process::schedule::Strategy;
 pub use process::scheduler::ContextSwitches;
+pub use process::shared_resources::{ResourceUses, SharedResource};
 pub use process::usage::{FileKind, ProcessUsage};
 pub use process::waits::{BlockedCall, ProcessStatus, ThreadStatus, WaitTarget};
 pub use process::warm_start::WarmStart;

@@ -15,7 +15,7 @@ mod stalls;
 mod usage;
 mod waits;
 
-pub use self::stalls::{Census, Hold, Stall};
+pub use self::stalls::{Census, Delays, Hold, Stall};
 pub use self::usage::Totals;
 use crate::clock::Clocks;
 use crate::config::{Command, Config};

@@ -16,15 +16,17 @@
 //! - Signals: `signal` queues them, `delivery` acts on them, and `signal_calls` has the syscalls.
 //! - Attributes: `credentials`, `capabilities`, `identity`, `limits`, `prctl` and `priority`.
 //!   `procfs` shows them, and `system` describes the machine.
-//! - Faults that pause a thread: `holds` at syscalls, and `preemption` at code locations.
-//!   `operand`, `overtaking` and `python` observe such a pause.
+//! - Faults that pause a thread: `holds` at syscalls, `preemption` at code locations, and `lateness`
+//!   while another thread sleeps. `operand`, `overtaking` and `python` observe such a pause.
 //! - `runtime` extends the search for race conditions to Go, Python, Ruby, Java and .NET.
 //! - Debugging: `tracing` hooks into the scheduler, `tracee` copies a process, and `core_dump`
 //!   saves one. `ptrace` serves the leak checker of the sanitizers.
+//! - `baseline`, `shared_resources` and `statics` serve the tests of a suite.
 //! - Leaks: `usage` lists what each process holds, and `call_stacks` shows where it comes from.
 
 pub(crate) mod address_space;
 pub(crate) mod audit;
+pub(crate) mod baseline;
 pub(crate) mod call_stacks;
 pub(crate) mod capabilities;
 mod core_dump;
@@ -41,6 +43,7 @@ pub(crate) mod identity;
 mod ids;
 pub(crate) mod inspection;
 pub(crate) mod interleaving;
+pub(crate) mod lateness;
 pub(crate) mod limits;
 mod linking;
 pub(crate) mod members;
@@ -60,8 +63,10 @@ mod runtime;
 pub(crate) mod schedule;
 pub(crate) mod scheduler;
 pub(crate) mod segments;
+pub(crate) mod shared_resources;
 mod signal;
 pub(crate) mod signal_calls;
+mod statics;
 pub(crate) mod system;
 pub(crate) mod time;
 mod tracee;
@@ -195,6 +200,8 @@ pub(crate) struct Thread {
     spared_until: Nanos,
     /// Why its next turn follows a pause, if it does.
     activation: Option<Activation>,
+    /// What else it has just done that a stall can name, such as reading the wall clock.
+    pub(crate) last_act: Option<Activation>,
     /// When `clone` has created it. Zero for the first thread of a program.
     started: Nanos,
     cpu_time: Nanos,
@@ -257,6 +264,7 @@ impl Thread {
             waiter: None,
             futex_retries: None,
             asked_until: 0,
+            last_act: None,
             polls: 0,
             repeats: Repeats { syscall: Sysno::execve, count: 0 },
             may_spin: false,

@@ -79,6 +79,9 @@ pub struct Survey {
     pub has_long_sleeps: bool,
     /// When such a test reads the wall clock, in nanoseconds from its start. Also from the caller.
     pub clock_readings: Vec<u64>,
+    /// The lengths of the sleeps and timeouts in the first run, in nanoseconds and ascending. Of
+    /// similar ones, only the longest is listed. Also from the caller.
+    pub timeouts: Vec<u64>,
 }
 
 /// An instruction that a thread has executed during a survey.
@@ -90,6 +93,8 @@ pub struct Site {
     pub machines: Vec<u8>,
     /// Why preempting a thread here may expose a race condition.
     pub sharing: Sharing,
+    /// Whether it is a channel operation, a call of a lock, or an atomic instruction.
+    pub synchronizes: bool,
     /// Whether the code is the program's own, and not that of a well-known library.
     pub is_own: bool,
     /// An estimate of how often a thread has come here after another one had run.
@@ -103,6 +108,22 @@ pub struct Site {
 }
 
 impl Site {
+    /// The site of an activation, of which a machine has this many.
+    #[must_use]
+    pub fn of_activation(machine: u8, activation: Activation, visits: u32) -> Self {
+        Self {
+            location: CodeLocation::Activation(activation),
+            machines: vec![machine],
+            sharing: Sharing::Possible,
+            synchronizes: false,
+            is_own: false,
+            visits,
+            crowd: 1,
+            threads: 0,
+            variables: Vec::new(),
+        }
+    }
+
     /// Whether both were seen to use the same contended memory.
     #[must_use]
     pub fn shares_memory_with(&self, other: &Self) -> bool {

@@ -44,6 +44,7 @@ function removeMochaOptions() {
 
 function register() {
   if (process.env[PARENT] === "tests") return;
+  if (process.env.PROTOSIM_NEIGHBOR) require("./worker.cjs").renameWorker();
   if (process.env[PARENT] === "vitest") {
     require("./vitest.cjs").installInWorker(silenceChildren);
     return;

@@ -23,7 +23,6 @@ const INTERNAL_FRAME = /[ (]node:|\((<anonymous>|index \d+)\)$/;
 
 const names = new Set();
 const decisions = new WeakMap();
-let testsBegun = 1;
 let running = null;
 let order;
 // The test that the simulator expects next, until it is running.
@@ -124,9 +123,8 @@ function start(key, file, titles) {
   running = { test, errors: [], handlers: uncaughtErrorHandlers() };
   uses.prepare();
   // The machine is forked during this call.
-  const seed = Number(send({ event: "ready", test }).slice("run ".length));
-  // Two tests must not share a sequence even if they share a seed: random ids would collide.
-  uses.start(seed + testsBegun++);
+  const [, seed, side, after] = send({ event: "ready", test }).split(" ");
+  uses.start(Number(seed), side ? { isHigh: side === "high", after: Number(after) } : null);
   return true;
 }
 

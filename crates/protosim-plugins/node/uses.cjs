@@ -18,7 +18,13 @@ const PLATFORM = /^node:|\/node_modules\/jsdom\//;
 // Types of asynchronous resources. The jobs of `crypto` end in REQUEST.
 const THREADED = /^(WORKER|FSREQ|FILEHANDLE|DIRHANDLE|ZLIB|GET\w+REQWRAP|(?!HTTP)\w+REQUEST$)/;
 
+// An extreme value lies within this share of the range. The rest of it is still random, so that an
+// ID or a key stays unique.
+const EXTREME_SHARE = 1000;
+
 let uses = null;
+// The draw of the running test that takes an extreme value, until it is made.
+let extremeDraw = null;
 let liveWorkers = 0;
 let randomState = (Math.random() * 2 ** 32) | 0;
 
@@ -56,7 +62,12 @@ function random() {
   randomState = (randomState + 0x6d2b79f5) | 0;
   let bits = imul(randomState ^ (randomState >>> 15), randomState | 1);
   bits ^= bits + imul(bits ^ (bits >>> 7), bits | 61);
-  return ((bits ^ (bits >>> 14)) >>> 0) / 2 ** 32;
+  const value = ((bits ^ (bits >>> 14)) >>> 0) / 2 ** 32;
+
+  if (extremeDraw === null || isCalledByRunner(random) || extremeDraw.after-- > 0) return value;
+  const offset = extremeDraw.isHigh ? EXTREME_SHARE - 1 : 0;
+  extremeDraw = null;
+  return (value + offset) / EXTREME_SHARE;
 }
 
 /** Takes over `random` in the `Math` of one context, unless the project has done so. */
@@ -78,8 +89,9 @@ function prepare() {
   isCalledByRunner(prepare);
 }
 
-function start(seed) {
+function start(seed, extreme) {
   randomState = seed | 0;
+  extremeDraw = extreme;
   // A test can talk to a worker from a `beforeAll` hook without creating any resource.
   uses = { threads: liveWorkers > 0, timers: false };
 }
@@ -87,6 +99,7 @@ function start(seed) {
 function stop() {
   const observed = uses;
   uses = null;
+  extremeDraw = null;
   return observed;
 }
 

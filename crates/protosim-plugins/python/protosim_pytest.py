@@ -5,7 +5,6 @@ PYTEST_DONT_REWRITE
 
 import atexit
 import gc
-import random
 import sys
 from contextlib import suppress
 from copy import copy
@@ -32,12 +31,20 @@ IS_MAIN_PROGRAM = ("/" + sys.argv[0]).endswith(("/pytest", "/py.test", "/pytest/
 # own are not frozen: a test may expect one to be collected, or look for it in `gc.get_objects()`.
 gc.freeze()
 
-# What the installed plugins have drawn since the reporter was loaded is no seed of the project.
-reporter.INITIAL_RANDOM_STATE = random.getstate()
+# A seed that the installed plugins have set since the reporter was loaded is none of the project.
+reporter.is_seeded_by_project = False
 
 # Another pytest that a test starts must not report to the simulator.
 environ["PYTEST_PLUGINS"] = environ["PYTEST_PLUGINS"].rpartition(",")[0]
 environ["PYTEST_ADDOPTS"] = environ.get("PYTEST_ADDOPTS", "").replace("-pprotosim_reporter", "")
+
+
+# Tests use the ID of their worker to avoid clashes, so a neighbor needs another one.
+if environ.pop("PROTOSIM_NEIGHBOR", None):
+    environ["PYTEST_XDIST_WORKER"] = "gw1"
+
+# Whether the user's workers of pytest-xdist would run any two tests at the same time.
+has_overlapping_workers = False
 
 
 def statement_range(line, source, assertion=False, astnode=None):
@@ -81,10 +88,12 @@ def pytest_load_initial_conftests(early_config, args):
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_cmdline_main(config):
+    global has_overlapping_workers
     # The workers of pytest-xdist would run all tests, and what they do could not be told apart.
     if hasattr(config.option, "numprocesses"):
         if config.option.numprocesses:
             reporter.greet("serialized", "pytest", pytest.__version__)
+            has_overlapping_workers = are_overlapping(config.option)
         config.option.numprocesses = 0
         config.option.dist = "no"
     if not reporter.IS_TARGETED:
@@ -95,6 +104,30 @@ def pytest_cmdline_main(config):
         atexit.register(exit_without_teardown, int(outcome.get_result()))
     else:
         gc.unfreeze()
+
+
+def are_overlapping(options):
+    has_one_worker = 1 in (options.numprocesses, getattr(options, "maxprocesses", None))
+    # The other modes keep some tests on one worker, often because they would clash.
+    return not has_one_worker and options.dist in ("no", "load", "worksteal")
+
+
+def treats_workers_specially(session):
+    """Whether the suite needs real workers to keep its tests apart. Two plain processes would clash."""
+    config = session.config
+    if config.option.basetemp or config.pluginmanager.hasplugin("django"):
+        return True
+    for item in session.items:
+        if {"worker_id", "testrun_uid"} & set(getattr(item, "fixturenames", ())):
+            return True
+    for plugin in config.pluginmanager.get_plugins():
+        path = getattr(plugin, "__file__", None) or ""
+        if path.endswith("conftest.py"):
+            with open(path, errors="replace") as file:
+                text = file.read()
+            if "xdist" in text or "workerinput" in text:
+                return True
+    return False
 
 
 def exit_without_teardown(code):
@@ -114,6 +147,8 @@ def pytest_runtestloop(session):
     if reporter.IS_TARGETED:
         await_selection(session)
     elif not session.testsfailed or session.config.option.continue_on_collection_errors:
+        if has_overlapping_workers and not treats_workers_specially(session):
+            reporter.write_report(event="overlapping")
         if reporter.collected():
             reorder(session)
         # The skipped tests always come first, and leaving them out here costs no hooks.

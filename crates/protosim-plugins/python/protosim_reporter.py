@@ -9,10 +9,12 @@ import traceback
 from contextlib import contextmanager
 
 # Tests may patch these modules.
+from itertools import count
 from json import dumps, loads
 from os import O_RDONLY, O_RDWR, close, environ, fstat, getpid, read, write
 from os import open as open_file
 from sys import _getframe
+from types import MethodType
 from weakref import WeakValueDictionary
 
 CHANNEL = open_file("/dev/assertions", O_RDWR)
@@ -25,7 +27,6 @@ IS_TARGETED = "PROTOSIM_TARGETED" in environ
 # The simulator splits longer lines. The end of a traceback matters most.
 MAX_TEXT = 50_000
 
-INITIAL_RANDOM_STATE = random.getstate()
 random_state = None
 thread_errors = []
 
@@ -33,24 +34,103 @@ thread_errors = []
 unseeded = WeakValueDictionary()
 original_seed = random.Random.seed
 original_setstate = random.Random.setstate
+original_getstate = random.Random.getstate
+
+# The generator behind the functions of the module, and whether the project has chosen its state.
+SHARED = random.random.__self__
+is_seeded_by_project = False
+# The latest state that was read from it although the project had chosen none. Libraries such as
+# Hypothesis put that back when they are done.
+saved_state = None
+
+# An extreme value lies within this share of its range. The rest of it is still random, so that an ID
+# or a key stays unique.
+EXTREME_SHARE = 1000
+# The generators that have been prepared for an extreme draw, by their IDs.
+prepared = {}
 
 
-def note_seed(generator, a=None, version=2):
+def disown(generator, is_chosen):
+    """A generator whose state the project has chosen must return exactly its usual numbers."""
+    global is_seeded_by_project
+    if generator is SHARED:
+        is_seeded_by_project = is_chosen
     unseeded.pop(id(generator), None)
+    remove_extreme_draw(generator)
+
+
+# These have the names of the methods that they replace, because pickle stores a method by its name.
+def seed(generator, a=None, version=2):
+    disown(generator, a is not None)
     # The names of temporary files would make most tests look random.
     is_for_files = "tempfile" in getattr(_getframe(1).f_back, "f_globals", {}).get("__name__", "")
-    if a is None and type(generator) is random.Random and not is_for_files:
+    is_plain = type(generator) is random.Random and generator is not SHARED
+    if a is None and is_plain and not is_for_files:
         unseeded[id(generator)] = generator
     original_seed(generator, a, version)
 
 
-def note_state(generator, state):
-    unseeded.pop(id(generator), None)
+def getstate(generator):
+    global saved_state
+    state = original_getstate(generator)
+    if generator is SHARED and not is_seeded_by_project:
+        saved_state = state
+    return state
+
+
+def setstate(generator, state):
+    disown(generator, state != saved_state)
     original_setstate(generator, state)
 
 
-random.Random.seed = note_seed
-random.Random.setstate = note_state
+def shared_random(generator):
+    return generator.random()
+
+
+shared_random.__name__ = "random"
+random.Random.seed = seed
+random.Random.getstate = getstate
+random.Random.setstate = setstate
+# The module has bound its functions already, so they would bypass all of this.
+random.seed = SHARED.seed
+random.getstate = SHARED.getstate
+random.setstate = SHARED.setstate
+random.random = MethodType(shared_random, SHARED)
+
+
+def add_extreme_draw(generators, is_high, after):
+    """Makes one draw of these generators take an extreme value, after some ordinary ones."""
+    draws = count(-after)
+
+    def prepare(generator):
+        def fraction():
+            value = random.Random.random(generator)
+            if next(draws) != 0:
+                return value
+            return (value + (EXTREME_SHARE - 1 if is_high else 0)) / EXTREME_SHARE
+
+        def below(limit):
+            value = random.Random._randbelow(generator, limit)
+            if next(draws) != 0:
+                return value
+            value //= EXTREME_SHARE
+            return limit - 1 - value if is_high else value
+
+        methods = {"random": fraction, "_randbelow": below}
+        # The project may have replaced them itself.
+        if not methods.keys() & vars(generator).keys():
+            vars(generator).update(methods)
+            prepared[id(generator)] = (generator, methods)
+
+    for generator in generators:
+        prepare(generator)
+
+
+def remove_extreme_draw(generator):
+    _, methods = prepared.pop(id(generator), (None, {}))
+    for name, method in methods.items():
+        if vars(generator).get(name) is method:
+            del vars(generator)[name]
 
 
 def unseeded_generators():
@@ -60,7 +140,7 @@ def unseeded_generators():
 
 
 def random_states():
-    return [generator.getstate() for generator in (random, *unseeded_generators())]
+    return [original_getstate(generator) for generator in (SHARED, *unseeded_generators())]
 
 
 def listed_tests():
@@ -86,15 +166,15 @@ def pytest_addoption():
 
 
 def send(event, test="", **details):
-    """Returns the random number in the answer, or None if that is not `run`."""
+    """Returns the words of the answer after `run`, or None for another answer."""
     # A forked child that falls back into the runner would take its parent's answers.
     if getpid() != PID:
-        return 0
+        return [0]
     write_report(event=event, test=test, **details)
     if IS_TARGETED:
-        return 0
-    answer = read(CHANNEL, 64).split()
-    return int(answer[1]) if answer[0] == b"run" else None
+        return [0]
+    verb, *words = read(CHANNEL, 64).decode().split()
+    return words if verb == "run" else None
 
 
 def collected():
@@ -110,18 +190,22 @@ def started(test, file):
 def ready(test):
     """Returns a number that differs between runs."""
     global random_state
-    number = send("ready", test)
-    if random_state is None:
-        reseed(number)
+    number, *extreme = send("ready", test)
+    reseed(number)
+    if extreme:
+        add_extreme_draw(own_generators(), is_high=extreme[0] == "high", after=int(extreme[1]))
     random_state = random_states()
-    return number
+    return int(number)
+
+
+def own_generators():
+    """The generators for which the project has not chosen a seed."""
+    return ([] if is_seeded_by_project else [SHARED]) + unseeded_generators()
 
 
 def reseed(number):
-    """Each run needs its own random numbers, unless the project has chosen a seed."""
-    if random.getstate() == INITIAL_RANDOM_STATE:
-        random.seed(number)
-    for index, generator in enumerate(unseeded_generators()):
+    """Each test needs its own random numbers in each run."""
+    for index, generator in enumerate(own_generators()):
         original_seed(generator, None if number is None else f"{number} {index}")
 
 
@@ -129,6 +213,8 @@ def finished(event, test, text=""):
     uses = {}
     if random_state is not None and random_states() != random_state:
         uses["randomness"] = True
+    for generator, _ in list(prepared.values()):
+        remove_extreme_draw(generator)
     text = "\n".join([text, *thread_errors[:1]])
     thread_errors.clear()
     send(event, test, text=text[-MAX_TEXT:], uses=uses)

@@ -47,6 +47,7 @@ pub const NODE: &[Source] = &[
     embed!("node", "reporter.cjs"),
     embed!("node", "uses.cjs"),
     embed!("node", "vitest.cjs"),
+    embed!("node", "worker.cjs"),
 ];
 
 /// The main class of the plugin for the JUnit Platform.

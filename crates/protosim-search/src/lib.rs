@@ -13,6 +13,7 @@
 
 mod calm;
 mod delays;
+mod directed;
 mod files;
 mod focus;
 mod http;
@@ -36,6 +37,7 @@ mod testing;
 use protosim_cluster::search::{Searches, Share};
 
 pub use self::health::health_checks;
+pub use self::orders::shuffle_tests;
 
 /// The searches of an ordinary test. A seed goes to the first one that accepts it.
 #[must_use]
@@ -44,6 +46,7 @@ pub fn table() -> Searches {
         .with(requests::Requests, Share::Any)
         .with(calm::Calm, Share::Any)
         .with(orders::Orders, Share::Any)
+        .with(directed::Directed, Share::Any)
         .with(delays::Delays, Share::Any)
         .with(processes::Processes, Share::Lap { turn: 4 })
         .with(round_trips::RoundTrips, Share::Lap { turn: 4 })

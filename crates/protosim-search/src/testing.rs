@@ -51,6 +51,7 @@ impl Fixture {
             location: "book".parse().unwrap(),
             machines: vec![0],
             sharing: Sharing::Observed,
+            synchronizes: false,
             is_own: true,
             visits: 10,
             crowd: 1,

@@ -12,6 +12,7 @@ use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::changes::Changes;
 use crate::queue::{Entry, Priority};
 use protosim_harness::scenario::file::write_atomically;
 use protosim_harness::search::artefacts;
@@ -21,7 +22,7 @@ struct Record {
     /// The schedule to continue with. After a failure, it is the failing one.
     next: u64,
     has_failed: bool,
-    /// The hash of the test's file.
+    /// The hash of the test's file, and of the changed code that it seems to test.
     source: Option<u64>,
 }
 
@@ -30,15 +31,17 @@ pub(crate) struct TestHistory {
     path: PathBuf,
     /// By the names of the tests. That of the whole suite is empty.
     records: BTreeMap<String, Record>,
-    /// The hash of each file at the start of the search.
+    changes: Changes,
+    /// What [`Record::source`] was for each test at the start of the search.
     sources: BTreeMap<String, Option<u64>>,
 }
 
 impl TestHistory {
-    pub(crate) fn load(system: &System) -> Self {
+    pub(crate) fn load(system: &System, changes: Changes) -> Self {
         let command = xxh3_64(system.tested_command.as_deref().unwrap_or_default().as_bytes());
         let path = artefacts::root(system).join(format!("history/{command:016x}.json"));
-        let mut history = Self { path, records: BTreeMap::new(), sources: BTreeMap::new() };
+        let mut history =
+            Self { path, records: BTreeMap::new(), changes, sources: BTreeMap::new() };
         history.read();
         history
     }
@@ -48,38 +51,39 @@ impl TestHistory {
         self.records = serde_json::from_slice(&bytes).unwrap_or_default();
     }
 
-    fn source(&mut self, profile: &TestProfile) -> Option<u64> {
-        let hash = |path: &String| fs::read(path).ok().map(|bytes| xxh3_64(&bytes));
-        *self.sources.entry(profile.file.clone()?).or_insert_with_key(hash)
-    }
-
     /// Where the search of a test goes on.
     pub(crate) fn entry(&mut self, name: Option<String>, profile: TestProfile) -> Entry {
-        let source = self.source(&profile);
-        let Some(record) = self.records.get(name.as_deref().unwrap_or_default()) else {
-            // Schedule 0 is calm, like the run that it has just had.
-            return Entry::new(name, profile, Priority::Changed, 1);
+        let key = name.as_deref().unwrap_or_default();
+        let source = self.changes.source_of(key, profile.file.as_deref());
+        self.sources.insert(key.to_owned(), source.hash);
+        let record = self.records.get(key);
+        // Schedule 0 is calm, like the run that it has just had.
+        let next = record.map_or(1, |record| (record.next % TestProfile::SEEDS).max(1));
+        let is_new_code = record.is_some_and(|record| record.source != source.hash);
+        let priority = match record {
+            Some(record) if record.has_failed => Priority::Suspect,
+            Some(_) if !is_new_code => Priority::Normal,
+            _ if source.is_changed || is_new_code && !source.is_compiled => Priority::Changed,
+            _ => Priority::New,
         };
-        let priority = if record.has_failed {
-            Priority::Suspect
-        } else if record.source != source {
-            Priority::Changed
-        } else {
-            Priority::Normal
-        };
-        Entry::new(name, profile, priority, (record.next % TestProfile::SEEDS).max(1))
+        let mut entry = Entry::new(name, profile, priority, next);
+        if is_new_code && priority != Priority::Suspect {
+            entry.repeat_directed();
+        }
+        entry
     }
 
     pub(crate) fn save(&mut self, entries: &[Entry]) -> io::Result<()> {
         // Another slice may have saved its own tests meanwhile.
         self.read();
         for entry in entries.iter().filter(|entry| entry.has_begun()) {
+            let name = entry.name.clone().unwrap_or_default();
             let record = Record {
                 next: entry.failure.unwrap_or(entry.next),
                 has_failed: entry.failure.is_some(),
-                source: self.source(&entry.profile),
+                source: self.sources[&name],
             };
-            self.records.insert(entry.name.clone().unwrap_or_default(), record);
+            self.records.insert(name, record);
         }
         write_atomically(&self.path, &serde_json::to_vec_pretty(&self.records)?)
     }

@@ -71,6 +71,7 @@ fn in_parts(
     let stopwatch = Stopwatch::start();
     let mut tests = BTreeMap::<String, TestCounts>::new();
     let mut skipped = BTreeSet::new();
+    let mut efforts = BTreeMap::new();
     let mut fruitless = 0;
     let mut percent = 100;
     let mut outcome = loop {
@@ -89,6 +90,7 @@ fn in_parts(
         fruitless = if results.tests.len() > 1 { 0 } else { fruitless + 1 };
         tests.extend(results.tests);
         skipped.extend(results.skipped);
+        efforts.extend(results.efforts);
     };
     if tests.is_empty() || outcome.programs.is_none() {
         return (outcome, BTreeSet::new());
@@ -110,6 +112,7 @@ fn in_parts(
     let mut all = TestResults::of(&outcome).cloned().unwrap_or_default();
     all.tests.extend(tests);
     all.skipped.extend(skipped);
+    all.efforts.extend(efforts);
     assign_seeds(&mut all.tests);
     if let Some(details) = &mut outcome.programs {
         details.extension = Arc::new(all);

@@ -7,7 +7,7 @@
 //! | `args` | reads the options |
 //! | `command` | recognizes the test runner, builds the tests, and describes the machine for them |
 //! | `inventory` | runs each test once, to see what it uses |
-//! | `queue`, `history` | share out the time among the tests, and continue the previous search |
+//! | `queue`, `history`, `changes` | share out the time among the tests, by what earlier runs have shown and by what has changed |
 //! | `search` | makes the runs, until the time is up |
 //! | `diagnosis` | finds the cause of a failure by experiments |
 //! | `summary` | counts the results of each test, and decides which failures are only warnings |
@@ -24,6 +24,7 @@
 //! `merge` report each test of a suite.
 
 mod args;
+mod changes;
 mod command;
 mod diagnosis;
 mod history;

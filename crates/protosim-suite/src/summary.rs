@@ -30,6 +30,17 @@ pub(crate) struct TestSummary {
     pub(crate) unattached_plugins: BTreeSet<UnattachedPlugin>,
     /// The runs of the whole suite after seed 0.
     pub(crate) whole_suite_runs: u64,
+    /// The runs of several tests, each under its own schedule.
+    #[serde(default)]
+    pub(crate) batches: u64,
+    /// The tests whose failure in a batch has not recurred without the earlier failures there.
+    #[serde(default)]
+    pub(crate) unrepeated: BTreeSet<String>,
+    /// The tests that have failed in a batch right after a pause, and that the search had no time for.
+    #[serde(default)]
+    pub(crate) probable_margins: BTreeSet<String>,
+    #[serde(default)]
+    pub(crate) pairs: Pairs,
     /// How many runs have varied each thing, such as the time zone.
     pub(crate) varied: BTreeMap<String, u64>,
     /// The names of the tests that have failed with each signature.
@@ -39,6 +50,14 @@ pub(crate) struct TestSummary {
     causes: BTreeMap<u64, BTreeSet<(Cause, Seed)>>,
     /// The signatures with a failure that none of these causes explains.
     unexplained: BTreeSet<u64>,
+}
+
+/// The pairs of tests that use the same resource, and that their runner may overlap.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Pairs {
+    pub(crate) total: u64,
+    /// Those that have run together.
+    pub(crate) searched: u64,
 }
 
 /// The test to blame for a finding: the one that it names, or the only one that has failed.
@@ -76,7 +95,9 @@ impl TestSummary {
         self.unattached_plugins.extend(results.unattached_plugins.iter().cloned());
         self.add_silent_passes(&results.tests);
         self.add_tests(&results.tests);
-        let is_whole_suite = !results.tests.is_empty() && results.selected.is_none();
+        let is_whole_suite =
+            !results.tests.is_empty() && results.selected.is_none() && !results.is_batch;
+        self.batches += u64::from(results.is_batch);
         self.whole_suite_runs += u64::from(is_whole_suite && outcome.seed.number() > 0);
         for name in &results.varied {
             *self.varied.entry(name.clone()).or_default() += 1;
@@ -116,6 +137,11 @@ impl TestSummary {
         self.skipped.extend(other.skipped);
         self.unattached_plugins.extend(other.unattached_plugins);
         self.whole_suite_runs += other.whole_suite_runs;
+        self.batches += other.batches;
+        self.unrepeated.extend(other.unrepeated);
+        self.probable_margins.extend(other.probable_margins);
+        self.pairs.total += other.pairs.total;
+        self.pairs.searched += other.pairs.searched;
         for (name, runs) in other.varied {
             *self.varied.entry(name).or_default() += runs;
         }
@@ -130,6 +156,22 @@ impl TestSummary {
 
     fn profiles(&self) -> impl Iterator<Item = &TestProfile> {
         self.tests.values().filter_map(|test| test.profile.as_ref())
+    }
+
+    /// The probable margins of the tests that have no other failure to report.
+    pub(crate) fn unconfirmed(&self) -> impl Iterator<Item = &str> {
+        self.without_failure(&self.probable_margins)
+    }
+
+    /// The tests that have failed only after the failure of another test in their batch.
+    pub(crate) fn side_effects(&self) -> impl Iterator<Item = &str> {
+        self.without_failure(&self.unrepeated)
+    }
+
+    fn without_failure<'a>(&'a self, names: &'a BTreeSet<String>) -> impl Iterator<Item = &'a str> {
+        let has_no_failure =
+            |name: &&String| self.tests.get(*name).is_none_or(|test| test.failed == 0);
+        names.iter().filter(has_no_failure).map(String::as_str)
     }
 
     /// Whether the tests can run on their own.

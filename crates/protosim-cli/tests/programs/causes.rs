@@ -94,7 +94,11 @@ fn wall_clock_can_tick_early_and_ports_can_repeat() {
     );
     test(&project, "--seeds 0..20", "./a.out").has(
         exit::OK,
-        &["clock          ticks fails if the wall clock ticks", "environment    ports fails if a"],
+        &[
+            "clock          ticks fails",
+            "if the wall clock ticks",
+            "environment    ports fails if a",
+        ],
     );
 }
 
@@ -131,8 +135,8 @@ fn margin_is_a_warning_until_it_is_chosen_or_known() {
 #[test]
 fn margin_does_not_hide_a_race_with_the_same_signature() {
     let project = with_program(&COUNTER.replace("RACE", "1"));
-    // The first of these seeds starves a thread.
-    test(&project, "--seeds 13..43", "./a.out")
+    // The first of these seeds holds the workers past the sleep.
+    test(&project, "--seeds 1..30", "./a.out")
         .has(exit::SAFETY, &["warning: margin: a.out", "race           a.out fails under some"]);
 }
 
@@ -211,8 +215,8 @@ fn phase_of_the_monotonic_clock_is_neither_an_order_nor_a_race() {
 fn attempt_to_reach_the_internet_is_named_whatever_the_error() {
     let project = with_file(
         "suite",
-        "getent hosts example.org; echo 'not ok 1 - a_looks_up'
-        echo 'not ok 2 - b_is_broken'
+        "getent hosts example.org; echo 'not ok 1 - a_looks_up'; sleep 0.01
+        echo 'not ok 2 - b_is_broken'; sleep 0.01
         (echo >/dev/tcp/192.0.2.1/80) 2>/dev/null; echo 'not ok 3 - c_connects'; exit 1",
     );
     let output = test(&project, "--seeds 0..8", "bash suite");

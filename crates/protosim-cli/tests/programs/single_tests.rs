@@ -8,6 +8,8 @@ use crate::support::{Output, Project, exit};
 const RUNNER: &str = r#"#!/bin/sh
 plain() { :; }
 waits() { sleep 0.001; }
+naps() { waits; }
+dozes() { waits; }
 races() { cp pytest copy & sleep 0.005; test -s copy; }
 unlucky() { { sleep 0.002; : >late; } & sleep 0.001; test -e late; }
 broken() { false; }
@@ -54,7 +56,7 @@ fn summary(project: &Project) -> Value {
 #[test]
 fn each_test_gets_its_own_verdict() {
     let project = project();
-    search(&project, "--seeds 0..14", "plain prepares depends broken waits races exits").has(
+    search(&project, "--seeds 0..26", "plain prepares depends broken waits races exits").has(
         exit::SAFETY,
         &[
             "5 tests passed · 2 failed",
@@ -67,7 +69,7 @@ fn each_test_gets_its_own_verdict() {
         ],
     );
     let tests = &summary(&project)["tests"];
-    assert_eq!([&tests["plain"]["schedules"], &tests["waits"]["schedules"]], [0, 14]);
+    assert_eq!([&tests["plain"]["schedules"], &tests["waits"]["schedules"]], [0, 26]);
     let junit = project.read("target/protosim/latest/junit.xml");
     assert!(junit.contains(r#"tests="8" skipped="2" failures="2""#), "{junit}");
 }
@@ -103,6 +105,19 @@ fn failure_replays_without_the_other_tests_and_comes_first_next_time() {
     let again = summary(&project);
     assert_eq!(again["failures"][0]["seed"], seed);
     assert_eq!(again["tests"]["waits"]["schedules"], 0);
+}
+
+#[test]
+fn tests_share_a_batch_and_its_failure_is_reported_alone() {
+    let project = project();
+    search(&project, "--max-failures 1 --fail-on margin", "waits naps races dozes")
+        .has(exit::SAFETY, &["of several tests each", "margin         races fails"]);
+    let tests = &summary(&project)["tests"];
+    assert_ne!([&tests["naps"]["directed"], &tests["dozes"]["directed"]], [0, 0]);
+    project
+        .run("replay latest --logs -")
+        .has(exit::SAFETY, &["running races"])
+        .lacks("running naps");
 }
 
 #[test]

@@ -36,7 +36,7 @@ pub trait Agent: Any + Debug + DynClone {
         None
     }
 
-    /// If it takes an inventory, it sets `timer` to the real time at which its present test began.
+    /// In an inventory or a batch, it sets `timer` to the real time at which its present test began.
     fn time_test(&self, timer: &Cell<Option<Duration>>) {}
 
     /// Takes the operations that a client must request.
@@ -80,7 +80,7 @@ pub trait Agent: Any + Debug + DynClone {
     }
 
     /// Sees a line that a program has written through an assertion SDK. It is not redacted.
-    fn on_assertion(&mut self, line: &str) {}
+    fn on_assertion(&mut self, job: Job, line: &str) {}
 
     /// A program that an agent has started has exited.
     fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {}

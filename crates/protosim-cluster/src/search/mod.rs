@@ -143,6 +143,11 @@ pub trait Study: Debug {
         &[]
     }
 
+    /// The lengths of its sleeps and timeouts, in nanoseconds and ascending.
+    fn timeouts(&self) -> &[u64] {
+        &[]
+    }
+
     /// The tests of the seed in their own order, if their runner lists them.
     fn tests(&self) -> Vec<(String, TestProfile)> {
         Vec::new()

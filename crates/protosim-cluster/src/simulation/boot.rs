@@ -212,7 +212,7 @@ fn simulate(
         },
     };
     if result.is_ok() && cluster.config.load.lists_tests && !section.boot {
-        result = seek::seek(&mut world, position, section.test.as_deref(), checkpoints);
+        result = seek::seek(&mut world, position, section, checkpoints);
     }
 
     *tap = world.monitor_mut().record.observers.tap.take();

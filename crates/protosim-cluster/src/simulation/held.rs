@@ -75,6 +75,16 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
                 text += " when it woke up";
             } else if *at == HeldAt::Place(Activation::SyscallExit.name()) {
                 text += " after a system call";
+            } else if *at == HeldAt::Place(Activation::TimerExpiry.name()) {
+                text += " when its timer expired";
+            } else if *at == HeldAt::Place(Activation::ClockRead.name()) {
+                text += " after it had read the clock";
+            } else if *at == HeldAt::Place(Activation::Output.name()) {
+                text += " after a write to its output, as if that pipe were full,";
+            } else if let HeldAt::Place(place) = at
+                && Activation::named(place).is_some_and(Activation::is_wait_of_other_thread)
+            {
+                text += ", until a sleep or a timeout had ended,";
             }
             let native = kernel.describe(stack);
             let frames = if scenario.cluster.test.is_some() {
@@ -83,7 +93,7 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
                 frames(native, script).collect()
             };
             if frames.is_empty() {
-                parts.push(Part::prose(text + "."));
+                parts.push(Part::prose(text.trim_end_matches(',').to_owned() + "."));
             } else if scenario.cluster.test.is_some() && !is_own(&frames[0]) {
                 parts.push(Part::prose(format!("{text} in {}.", frames[0])));
             } else {

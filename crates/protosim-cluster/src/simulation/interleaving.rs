@@ -33,7 +33,11 @@ pub(crate) fn locations_to_trace(cluster: &Arc<Cluster>, scenario: &Scenario) ->
         return Vec::new();
     }
     let points: Vec<_> = scenario.steps.iter().flat_map(preemption_points).collect();
-    let of_test = scenario.cluster.test.as_ref().map(|test| cluster.survey_of_test(test));
+    let of_test = scenario
+        .cluster
+        .test
+        .as_ref()
+        .map(|test| cluster.survey_of_test(test, scenario.cluster.neighbor.as_deref()));
     let survey = of_test.as_deref().unwrap_or_else(|| cluster.survey());
     let mut sites: Vec<&Site> = survey.sites.iter().collect();
     sites.retain(|site| site.sharing == Sharing::Observed);

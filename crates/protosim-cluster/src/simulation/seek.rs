@@ -82,11 +82,12 @@ impl Checkpoints {
     }
 }
 
-/// Takes a suite from the gate at `position` to the moment at which `test` is ready.
+/// Takes a suite from the gate at `position` to the moment at which the test of the `section` is ready,
+/// and its neighbor too.
 pub(super) fn seek(
     world: &mut World,
     mut position: usize,
-    test: Option<&str>,
+    section: &Section,
     mut checkpoints: Option<&mut Checkpoints>,
 ) -> Result<(), Verdict> {
     if let Some(checkpoints) = &mut checkpoints
@@ -94,7 +95,8 @@ pub(super) fn seek(
     {
         checkpoints.keep(world, 0, Duration::MAX);
     }
-    let Some(test) = test else { return Ok(()) };
+    let Some(test) = section.test.as_deref() else { return Ok(()) };
+    let mut neighbor = section.neighbor.as_deref();
     let cluster = Arc::clone(&world.monitor().cluster);
     let config = &cluster.config;
     let suite = &cluster.workloads[0];
@@ -103,7 +105,11 @@ pub(super) fn seek(
     let mut opened_at = world.now();
     loop {
         match suite.gate(world) {
-            Some(Gate::Ready) => return Ok(()),
+            Some(Gate::Ready) => {
+                let Some(neighbor) = neighbor.take() else { return Ok(()) };
+                suite.add_neighbor(world, neighbor);
+                opened_at = world.now();
+            }
             Some(Gate::End) => {
                 return Err(Verdict::Unknown(format!("the command does not run a test `{test}`")));
             }

@@ -17,7 +17,7 @@ use protosim_engine::sut::Cluster as _;
 use protosim_harness::search::clock::Stopwatch;
 use protosim_kernel::platform::Activation;
 use protosim_kernel::{Census, Strategy};
-use protosim_linux::{CodeLocation, Host, Sharing, Site, Survey};
+use protosim_linux::{Host, Site, Survey};
 
 use super::boot::Booted;
 use super::monitor::World;
@@ -25,6 +25,7 @@ use super::run::{Observers, Simulation};
 use crate::cache::{self, Scope};
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultKind, Faults};
+use crate::suite::Selection;
 
 /// Seeds differ in their operations, so one run misses some.
 const RUNS_MAX: u64 = 6;
@@ -49,7 +50,7 @@ pub(crate) fn survey(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
     booted: Booted,
-    test: Option<&str>,
+    test: Option<&Selection>,
 ) -> Survey {
     let runs_max = match test {
         Some(_) => runs_per_test(cluster),
@@ -86,6 +87,7 @@ fn run(
     let mut has_python = false;
     let mut has_long_sleeps = false;
     let mut clock_readings = Vec::new();
+    let mut timeouts = Vec::new();
     let mut runs_made = 0;
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
     let mut turns = 0;
@@ -98,7 +100,7 @@ fn run(
         let profile = if has_focus && seed > 0 { Profile::Swarm } else { Profile::Calm };
         let mut scenario = cluster.draw_for_study(Seed::new(seed), profile);
         scenario.cluster.boot = false;
-        scenario.cluster.test = test.map(str::to_owned);
+        scenario.cluster.test = test.map(|selection| selection.test.clone());
         let fork = booted.fork(scenario.cluster.servers() + scenario.cluster.clients());
         let controls = Controls { defers_evidence: true, ..Controls::default() };
         let observers = Observers::default();
@@ -117,6 +119,7 @@ fn run(
         if seed == 0 {
             activations = activations_in(&run.world, config);
             clock_readings = clock_readings_in(&run.world);
+            timeouts.extend(censuses(&run.world).flat_map(|census| census.timeouts.values()));
             // A run that was cut short might have started it later.
             has_python = !run.has_ended() || censuses(&run.world).any(|census| census.has_python);
             // Other requests could start threads.
@@ -132,7 +135,9 @@ fn run(
         turns += turns_of(&run.world).saturating_sub(before);
     }
 
-    let mut survey = Survey { has_python, has_long_sleeps, clock_readings, ..host.end_survey() };
+    timeouts.sort_unstable();
+    let mut survey =
+        Survey { has_python, has_long_sleeps, clock_readings, timeouts, ..host.end_survey() };
     if test.is_some() {
         // A hold waits for a visit that its one run must reach.
         for site in &mut survey.sites {
@@ -238,14 +243,5 @@ fn activation_sites(machine: u8, census: &Census) -> [Site; 3] {
         (Activation::Wakeup, census.wakeups),
         (Activation::SyscallExit, census.syscall_exits),
     ];
-    counts.map(|(activation, visits)| Site {
-        location: CodeLocation::Activation(activation),
-        machines: vec![machine],
-        sharing: Sharing::Possible,
-        is_own: false,
-        visits,
-        crowd: 1,
-        threads: 0,
-        variables: Vec::new(),
-    })
+    counts.map(|(activation, visits)| Site::of_activation(machine, activation, visits))
 }

@@ -137,6 +137,8 @@ impl Simulation {
                 results,
                 skipped_tests,
                 tests,
+                efforts,
+                overlap,
                 culprit,
                 timeline,
                 unattached_plugins,
@@ -150,6 +152,8 @@ impl Simulation {
             combined.results.extend(results);
             combined.skipped_tests.extend(skipped_tests);
             combined.tests.extend(tests);
+            combined.efforts.extend(efforts);
+            combined.overlap = combined.overlap.or(overlap);
             combined.culprit = combined.culprit.or(culprit);
             combined.timeline = combined.timeline.or(timeline);
             combined.unattached_plugins.extend(unattached_plugins);
@@ -171,6 +175,9 @@ fn take_test_results(judgement: &mut Judgement, scenario: &Scenario, pause: Span
         skipped: judgement.skipped_tests.drain(..).collect(),
         unattached_plugins: std::mem::take(&mut judgement.unattached_plugins),
         selected: scenario.cluster.test.clone(),
+        is_batch: scenario.cluster.batch.is_some(),
+        efforts: std::mem::take(&mut judgement.efforts),
+        overlap: judgement.overlap.unwrap_or_default(),
         varied: scenario.cluster.varied(),
         pause,
         timeline: judgement.timeline.take().unwrap_or_default(),

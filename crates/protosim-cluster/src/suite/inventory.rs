@@ -6,12 +6,12 @@ use std::sync::Arc;
 use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::engine::{Seed, Span};
 
-use super::{TestCounts, TestProfile, TestResults};
+use super::{Neighbor, TestCounts, TestProfile, TestResults, neighbors};
 use crate::cluster::Cluster;
 use crate::pool::lock;
 
 /// The numbers of tests have six digits, like those of their schedules.
-const TEST_NUMBERS: std::ops::Range<u64> = 100_000..1_000_000;
+pub(super) const TEST_NUMBERS: std::ops::Range<u64> = 100_000..1_000_000;
 
 /// The real time for each test of an inventory that only needs their names.
 const LOOKUP_LIMIT: Span = Span::from_secs(1);
@@ -32,6 +32,8 @@ pub struct Inventory {
     pub skipped: BTreeSet<String>,
     /// The tests that exceeded their time limit. Seed 0 leaves them out when it runs again.
     pub costly: BTreeSet<String>,
+    /// The tests that may disturb each test, if they run at the same time.
+    pub neighbors: BTreeMap<String, Vec<Neighbor>>,
 }
 
 impl Inventory {
@@ -45,7 +47,8 @@ impl Inventory {
             }
         }
         tests.sort_by_key(|(_, profile)| (profile.position, profile.first_seed));
-        Self { tests, skipped: results.skipped.clone(), costly }
+        let neighbors = neighbors::find(&tests, &results.efforts, results.overlap);
+        Self { tests, skipped: results.skipped.clone(), costly, neighbors }
     }
 
     /// The test with this name. A subtest runs only along with its parent, so it yields the parent.
@@ -80,8 +83,17 @@ impl Cluster {
         if first_seed == 0 {
             return None;
         }
-        let tests = &self.inventory_within(LOOKUP_LIMIT)?.tests;
+        // A test that is stopped has no neighbors, and is none.
+        let has_neighbor = Neighbor::index_in(seed.number() % TestProfile::SEEDS).is_some();
+        let limit = if has_neighbor { SEARCH_LIMIT } else { LOOKUP_LIMIT };
+        let tests = &self.inventory_within(limit)?.tests;
         tests.iter().find(|(_, profile)| profile.first_seed == first_seed).cloned()
+    }
+
+    /// The test that runs beside the `test` of a seed, if there is one.
+    pub(crate) fn neighbor_of(&self, test: &str, seed: Seed) -> Option<String> {
+        let index = Neighbor::index_in(seed.number() % TestProfile::SEEDS)?;
+        Some(self.inventory.get()?.neighbors.get(test)?.get(index)?.test.clone())
     }
 
     fn inventory_within(self: &Arc<Self>, limit: Span) -> Option<&Inventory> {

@@ -2,18 +2,22 @@
 //!
 //! If the test runner allows it, seed 0 is the *inventory*: a run without delays that takes the
 //! tests one by one, and notes what each uses. Each test then has seeds of its own, which run only
-//! that test. All other seeds run the whole suite.
+//! that test. Seeds below a million run the whole suite, and the remaining ones name a `batch`.
 //!
 //! The crate `protosim-suite` takes the inventory, and decides which of those seeds run.
 
+mod batch;
 mod inventory;
+mod neighbors;
 mod plugins;
 mod profile;
 mod results;
 mod single_test;
 
+pub use self::batch::{batch_seed, is_seed_of_batch};
 pub use self::inventory::{Inventory, TakeInventory, assign_seeds, is_part_of};
+pub use self::neighbors::{Neighbor, Overlap};
 pub use self::plugins::{RunnerVersion, UnattachedPlugin};
 pub use self::profile::{CalmResult, Omission, TestCounts, TestProfile, Variation};
-pub use self::results::{TEST_ORDER, TestResults, Timeline};
-pub(crate) use self::single_test::TestStudy;
+pub use self::results::{DIRECTED, NEIGHBOR, TEST_ORDER, TestEffort, TestResults, Timeline};
+pub(crate) use self::single_test::{Selection, TestStudy};

@@ -13,9 +13,12 @@ pub struct TestCounts {
     pub passed: u64,
     /// The runs in which it has failed, crashed or hung.
     pub failed: u64,
-    /// The runs that it had to itself.
+    /// The runs in which it has had a schedule of its own, alone or in a batch.
     #[serde(default)]
     pub schedules: u64,
+    /// How many of these schedules were directed.
+    #[serde(default)]
+    pub directed: u64,
     /// A limitation of the simulator that would explain its error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limitation: Option<String>,
@@ -33,6 +36,7 @@ impl TestCounts {
         self.passed += other.passed;
         self.failed += other.failed;
         self.schedules += other.schedules;
+        self.directed += other.directed;
         self.limitation = self.limitation.take().max(other.limitation.clone());
         self.profile = self.profile.take().max(other.profile.clone());
         self.omission = self.omission.take().max(other.omission.clone());
@@ -48,6 +52,9 @@ pub struct TestProfile {
     pub result: CalmResult,
     /// What could make another run differ.
     pub uses: BTreeSet<Variation>,
+    /// Whether it reads the wall clock at all, and so may depend on the date.
+    #[serde(default)]
+    pub reads_date: bool,
     /// The real time that it has taken, in milliseconds.
     pub wall_ms: u64,
     /// The source file or the executable that contains it.
@@ -70,9 +77,32 @@ impl TestProfile {
     /// One in this many seeds has no delays, beginning with the first.
     pub const CALM_PERIOD: u64 = 1_000;
 
-    /// Neither have the first seeds of a sequential test. They let the wall clock tick before each
-    /// of its readings.
-    pub const UNDELAYED_SEEDS: u64 = 63;
+    /// Neither have these first seeds of a sequential test, apart from the directed ones. They let
+    /// the wall clock tick before each of its readings.
+    pub const UNDELAYED_SEEDS: u64 = 63 + Self::DIRECTED_SCHEDULES;
+
+    /// The schedules from 1 up to this number are directed. They need nothing from a survey.
+    pub const DIRECTED_SCHEDULES: u64 = 5;
+
+    /// Shared schedules and those with a survey take turns in stretches of this length.
+    const STRETCH: u64 = 14;
+
+    /// Whether the schedule with this number is the same for all concurrent tests of a runner with a
+    /// plugin, so that they can have it in one batch.
+    #[must_use]
+    pub const fn is_shared(schedule: u64) -> bool {
+        let schedule = schedule % Self::SEEDS;
+        (schedule / Self::STRETCH).is_multiple_of(2) && !schedule.is_multiple_of(Self::CALM_PERIOD)
+    }
+
+    /// Whether this seed of the test stands for such a schedule. A sequential test has only the directed
+    /// ones, for the sake of its clock and its random numbers.
+    pub(crate) fn has_shared_schedule(&self, seed: Seed) -> bool {
+        let is_directed = seed.number() % Self::SEEDS <= Self::DIRECTED_SCHEDULES;
+        // Another inventory may have given a stopped test enough time, and so seen its threads.
+        let may_be_concurrent = self.is_concurrent() || self.result == CalmResult::Stopped;
+        Self::is_shared(seed.number()) && (may_be_concurrent || is_directed)
+    }
 
     /// The seed of the schedule with this number.
     #[must_use]

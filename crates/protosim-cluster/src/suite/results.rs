@@ -4,11 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_engine::engine::Span;
 use protosim_engine::run::Outcome;
+use protosim_kernel::ResourceUses;
 
-use super::{TestCounts, UnattachedPlugin};
+use super::{Overlap, TestCounts, UnattachedPlugin};
 
 /// The name of the order of the tests in [`TestResults::varied`].
 pub const TEST_ORDER: &str = "test order";
+
+/// The name for a second test at the same time in [`TestResults::varied`].
+pub const NEIGHBOR: &str = "parallel test";
+
+/// The name of the search whose schedules are directed, rather than random.
+pub const DIRECTED: &str = "directed";
 
 /// The results of the tests in one run, and the conditions that the run gave them.
 #[derive(Clone, Debug, Default)]
@@ -21,12 +28,31 @@ pub struct TestResults {
     pub unattached_plugins: Vec<UnattachedPlugin>,
     /// The test that the scenario has selected, if it runs only one.
     pub selected: Option<String>,
+    /// Whether the run was a batch.
+    pub is_batch: bool,
+    /// What the selected test, or each test of a batch or an inventory, has cost and has yielded.
+    pub efforts: BTreeMap<String, TestEffort>,
+    /// The tests that the user's runner would start at the same time.
+    pub overlap: Overlap,
     /// What the run has varied besides its schedule and its random numbers, such as `time zone`.
     pub varied: BTreeSet<String>,
     /// How long stalls have held threads while no other thread of their machine had work.
     pub pause: Span,
     /// How the run has spent the rest of its time.
     pub timeline: Timeline,
+}
+
+/// What one run of a test has cost and has yielded. It guides the search.
+#[derive(Clone, Debug, Default)]
+pub struct TestEffort {
+    /// Its real time within a batch.
+    pub wall: Span,
+    /// A hash for each distinct pair of places between which its threads have switched.
+    pub switch_sites: BTreeSet<u32>,
+    /// Its share of the [pause](TestResults::pause) of a batch.
+    pub pause: Span,
+    /// What it has used in an inventory that other tests could use too.
+    pub resources: ResourceUses,
 }
 
 /// How a run of a test command has spent its time. It shows whether a test has failed as soon as a

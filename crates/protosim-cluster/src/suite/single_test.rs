@@ -10,22 +10,37 @@ use crate::calm_run::CalmRun;
 use crate::cluster::Cluster;
 use crate::search::Study;
 
+/// One test, and the test that runs beside it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Selection {
+    pub(crate) test: String,
+    pub(crate) neighbor: Option<String>,
+}
+
 /// Shows searches only the code that one test executes.
 #[derive(Debug)]
 pub(crate) struct TestStudy<'a> {
     cluster: &'a Arc<Cluster>,
-    pub(crate) test: String,
+    test: String,
     profile: TestProfile,
+    /// The test that runs beside it.
+    neighbor: Option<String>,
     survey: OnceCell<Arc<Survey>>,
 }
 
 impl<'a> TestStudy<'a> {
-    pub(crate) const fn new(cluster: &'a Arc<Cluster>, test: String, profile: TestProfile) -> Self {
-        Self { cluster, test, profile, survey: OnceCell::new() }
+    pub(crate) const fn new(
+        cluster: &'a Arc<Cluster>,
+        test: String,
+        profile: TestProfile,
+        neighbor: Option<String>,
+    ) -> Self {
+        Self { cluster, test, profile, neighbor, survey: OnceCell::new() }
     }
 
     fn survey(&self) -> &Survey {
-        self.survey.get_or_init(|| self.cluster.survey_of_test(&self.test))
+        self.survey
+            .get_or_init(|| self.cluster.survey_of_test(&self.test, self.neighbor.as_deref()))
     }
 }
 
@@ -49,6 +64,10 @@ impl Study for TestStudy<'_> {
 
     fn clock_readings(&self) -> &[u64] {
         &self.survey().clock_readings
+    }
+
+    fn timeouts(&self) -> &[u64] {
+        &self.survey().timeouts
     }
 
     fn tests(&self) -> Vec<(String, TestProfile)> {

@@ -15,6 +15,7 @@ pub type Fields = Map<String, Value>;
 
 /// The parts that a command adds. The default adds nothing.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Additions {
     /// Set if the command has shared out its runs by a plan of its own. These rows say what it has
     /// searched, and replace the rows about the work that faults have hit.
@@ -31,6 +32,8 @@ pub struct Additions {
     pub share: Option<Share>,
     /// Whether the runs have judged nothing of what the command was meant to search.
     pub has_judged_nothing: bool,
+    /// Whether the search has left work undone that makes a pass partial, whatever its share is.
+    pub is_partial: bool,
     /// Whether a pass counts although no fault had an effect, because none could have had one.
     pub needs_no_effects: bool,
     /// Whether the seeds take turns among strategies, so that a short sweep says little.

@@ -19,7 +19,8 @@ use super::effects::{Row, labeled};
 pub enum SearchVerdict {
     /// Nothing has failed, and the search has reached at least half of its tests, routes or faults.
     Pass,
-    /// Nothing has failed, but the search has reached less than half of them.
+    /// Nothing has failed, but the search has reached less than half of them, or had no time to
+    /// confirm the probable margins of a suite.
     Partial,
     /// There is a new failure.
     Fail,

@@ -425,6 +425,8 @@ impl SweepContext {
             SearchVerdict::Unknown
         } else if summary.passed == 0 && summary.failed > 0 {
             SearchVerdict::Known
+        } else if self.additions.is_partial {
+            SearchVerdict::Partial
         } else {
             SearchVerdict::of_clean_search(&self.shares(summary))
         }

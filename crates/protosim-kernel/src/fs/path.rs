@@ -483,7 +483,7 @@ pub(crate) fn path_of(kernel: &Kernel, id: FileId) -> String {
 }
 
 impl Directory {
-    pub(super) fn path(&self, kernel: &Kernel) -> Vec<u8> {
+    pub(crate) fn path(&self, kernel: &Kernel) -> Vec<u8> {
         path(kernel, &self.node)
     }
 }

@@ -4,15 +4,16 @@
 //! line. A *failpoint* is a place at which the machine returns to the simulator, so that a fault
 //! can be injected exactly there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Machine;
-use crate::platform::Location;
-use crate::process::HeldThread;
-use crate::process::holds::Holds;
+use crate::platform::{Activation, Location};
+use crate::process::holds::{self, Holds};
 use crate::process::interleaving::{Burst, Recorder};
+use crate::process::lateness::{Lateness, MIN_TIMEOUT};
 use crate::process::schedule::{Schedule, Strategy};
 use crate::process::scheduler::ContextSwitches;
+use crate::process::{HeldThread, baseline};
 
 /// A fault that stops one thread, while all others go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +61,35 @@ pub struct Census {
     pub has_python: bool,
     /// The first wall times at which they may have read that clock.
     pub clock_readings: Vec<u64>,
+    /// The longest timeout with which they have waited, for each power of two of nanoseconds.
+    pub timeouts: BTreeMap<u32, u64>,
 }
+
+impl Census {
+    pub(crate) const fn count(&mut self, activation: Activation) {
+        match activation {
+            Activation::Start => self.starts += 1,
+            Activation::Wakeup => self.wakeups += 1,
+            Activation::SyscallExit => self.syscall_exits += 1,
+            Activation::TimerExpiry
+            | Activation::ClockRead
+            | Activation::Output
+            | Activation::OlderWaits
+            | Activation::YoungerWaits => {}
+        }
+    }
+
+    pub(crate) fn note_timeout(&mut self, length: u64) {
+        if length >= MIN_TIMEOUT {
+            let longest = self.timeouts.entry(length.ilog2()).or_default();
+            *longest = length.max(*longest);
+        }
+    }
+}
+
+/// The stalls and the schedule of a machine, while they are suspended.
+#[derive(Clone, Debug, Default)]
+pub struct Delays(Holds);
 
 impl Machine {
     /// Holds the thread that makes a certain later call. It replaces a hold that has not struck
@@ -77,6 +106,10 @@ impl Machine {
 
     /// Adds a stall to those that have begun.
     pub fn stall(&mut self, stall: Stall) {
+        if let Some(lateness) = Lateness::at(stall.place, stall.hold.span) {
+            self.kernel.scheduler.holds.lateness = Some(lateness);
+            return;
+        }
         let place = self.platform.place(stall.place);
         self.kernel.scheduler.holds.preemption.add(place, stall);
     }
@@ -120,6 +153,27 @@ impl Machine {
     /// Holds no further thread. A power loss has the same effect.
     pub fn end_holds(&mut self) {
         self.kernel.scheduler.holds = Holds::default();
+    }
+
+    /// Suspends all stalls and the schedule, and lets the threads go on that are being held.
+    pub fn take_delays(&mut self) -> Delays {
+        holds::release_all(&mut self.kernel);
+        Delays(std::mem::take(&mut self.kernel.scheduler.holds))
+    }
+
+    /// Begins a test with these delays and this seed. Its draws do not depend on the time, or on the
+    /// threads so far. The thread that waits for an [answer](Self::answer) is the one that runs it.
+    pub fn begin_test(&mut self, Delays(holds): Delays, seed: u64) {
+        self.reseed(seed);
+        self.kernel.scheduler.holds = holds;
+        baseline::reset(&mut self.kernel);
+    }
+
+    /// Returns the sites of the context switches since the previous call, and records further ones.
+    /// A site is a hash of where one thread has stopped and where the next one has gone on, so a new
+    /// site means a new interleaving.
+    pub fn take_switch_sites(&mut self) -> BTreeSet<u32> {
+        self.kernel.scheduler.switch_sites.replace(BTreeSet::new()).unwrap_or_default()
     }
 
     /// Fills [`interleaving`](Self::interleaving) while a schedule or a stall is active. It

@@ -3,6 +3,7 @@
 use super::Machine;
 use crate::process::call_stacks::{CallStack, CallStacks};
 use crate::process::scheduler::CALL_TIME;
+use crate::process::shared_resources::{ResourceRecorder, ResourceUses};
 use crate::process::usage::{self, ProcessUsage};
 
 /// How often the programs of a machine have done things whose results can differ between runs.
@@ -29,6 +30,18 @@ impl Machine {
     #[must_use]
     pub const fn totals(&self) -> Totals {
         self.kernel.scheduler.totals
+    }
+
+    /// Begins to record what programs use that others could change. That includes environment
+    /// variables and statics only `with_variables`.
+    pub fn record_shared_resources(&mut self, with_variables: bool) {
+        let recorder = ResourceRecorder { has_variables: with_variables, ..Default::default() };
+        self.kernel.scheduler.resources = Some(recorder);
+    }
+
+    /// Ends that recording, and returns it.
+    pub fn take_shared_resources(&mut self) -> ResourceUses {
+        self.kernel.scheduler.resources.take().unwrap_or_default().uses
     }
 
     /// The resources of all processes, including zombies.

@@ -23,11 +23,30 @@ pub enum Activation {
     Wakeup,
     /// After any other system call, where Linux may preempt the thread.
     SyscallExit,
+    /// When a sleep or a timeout has run out.
+    TimerExpiry,
+    /// After a reading of the wall clock.
+    ClockRead,
+    /// After a write to the standard output or error of a job, which blocks while that pipe is full.
+    Output,
+    /// Whenever an older thread sleeps or waits with a timeout, or the thread itself polls with one.
+    OlderWaits,
+    /// Whenever a younger thread sleeps or waits with a timeout.
+    YoungerWaits,
 }
 
 impl Activation {
     /// All kinds.
-    pub const ALL: [Self; 3] = [Self::Start, Self::Wakeup, Self::SyscallExit];
+    pub const ALL: [Self; 8] = [
+        Self::Start,
+        Self::Wakeup,
+        Self::SyscallExit,
+        Self::TimerExpiry,
+        Self::ClockRead,
+        Self::Output,
+        Self::OlderWaits,
+        Self::YoungerWaits,
+    ];
 
     /// Its name in scenarios.
     #[must_use]
@@ -36,7 +55,19 @@ impl Activation {
             Self::Start => "thread-start",
             Self::Wakeup => "thread-wakeup",
             Self::SyscallExit => "syscall-exit",
+            Self::TimerExpiry => "timer-expiry",
+            Self::ClockRead => "clock-read",
+            Self::Output => "output",
+            Self::OlderWaits => "older-thread-waits",
+            Self::YoungerWaits => "younger-thread-waits",
         }
+    }
+
+    /// Whether a stall here holds threads until the timeouts of other threads have passed. Its span
+    /// is then the limit for all its holds together.
+    #[must_use]
+    pub const fn is_wait_of_other_thread(self) -> bool {
+        matches!(self, Self::OlderWaits | Self::YoungerWaits)
     }
 
     /// The kind with this name.

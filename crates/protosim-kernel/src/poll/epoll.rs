@@ -14,7 +14,7 @@ use crate::clock::Nanos;
 use crate::descriptors::{FileId, Object};
 use crate::io;
 use crate::kernel::Kernel;
-use crate::process::{INIT, Pid};
+use crate::process::{INIT, Pid, lateness};
 use crate::wait_queues::{Channel, Waiter, depends_on_signals};
 
 /// The longest chain of instances that watch each other.
@@ -269,6 +269,7 @@ pub(crate) fn collect(
 
     let id = call.file_id(descriptor)?;
     call.mask_during_call(mask)?;
+    lateness::note_poll(call, timeout);
     let mut ready = instance(call.kernel, id).ok_or(Errno::EINVAL)?.ready(call.kernel, call.tid);
     deactivate_idle(call.kernel, id, &ready)?;
     if ready.is_empty() {

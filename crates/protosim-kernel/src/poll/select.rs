@@ -8,6 +8,7 @@ use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::Nanos;
 use crate::io;
+use crate::process::lateness;
 
 fn events(call: &mut Call<'_>, descriptor: u32) -> Result<u32, Errno> {
     let file = call.file_id(descriptor.into())?;
@@ -40,6 +41,7 @@ pub(crate) fn poll(call: &mut Call<'_>, at: u64, count: u32, timeout: Option<Nan
         ready += u64::from(found != 0);
     }
 
+    lateness::note_poll(call, timeout);
     if ready == 0 {
         wait_for_files(call, timeout)?;
     }
@@ -116,6 +118,7 @@ fn select_sets(
     }
 
     // The sets are both input and output, so they must stay untouched while the call blocks.
+    lateness::note_poll(call, timeout);
     if ready == 0 {
         wait_for_files(call, timeout)?;
     }

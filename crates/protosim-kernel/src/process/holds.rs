@@ -8,13 +8,15 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::lateness::Lateness;
 use super::preemption::Preemption;
 use super::schedule::Schedule;
-use super::{overtaking, quick_switches};
+use super::{State, overtaking, quick_switches};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::{Event, HeldAt};
+use crate::kernel::Kernel;
 use crate::machine::Hold;
 use crate::platform::Registers;
 use crate::syscalls as table;
@@ -36,6 +38,9 @@ pub(crate) struct Holds {
     pub(crate) preemption: Preemption,
     /// Replaces the random time slices of the scheduler.
     pub(crate) schedule: Option<Schedule>,
+    /// The holds that outlast the timeouts of other threads. Without a schedule, it also decides
+    /// which thread runs.
+    pub(crate) lateness: Option<Lateness>,
     /// A single hold, which strikes after a number of calls.
     pub(crate) once: Option<Hold>,
     /// How long each group of call sites holds a thread.
@@ -72,15 +77,19 @@ pub(super) fn span(call: &mut Call<'_>, number: Sysno) -> Nanos {
     span
 }
 
+/// A hash of the place at which a thread has stopped, and of a further number.
+pub(super) fn call_site(number: u64, Registers(registers): &Registers) -> u64 {
+    let words = [number, registers[Registers::PC], registers[Registers::SP] % STACK_ALIGNMENT];
+    xxh3_64(words.map(u64::to_le_bytes).as_flattened())
+}
+
 /// Counts a visit of the current call site, and returns the duration of a hold if one is drawn.
 fn visit(call: &mut Call<'_>, number: Sysno) -> Option<Nanos> {
     if call.kernel.scheduler.holds.spans.is_empty() {
         return None;
     }
 
-    let Registers(caller) = call.thread().registers;
-    let words = [number as u64, caller[Registers::PC], caller[Registers::SP] % STACK_ALIGNMENT];
-    let site = xxh3_64(words.map(u64::to_le_bytes).as_flattened());
+    let site = call_site(number as u64, &call.thread().registers);
 
     let holds = &mut call.kernel.scheduler.holds;
     let span = *holds.spans.get(&(site % GROUPS))?;
@@ -103,4 +112,27 @@ pub(super) fn announce(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
         scheduler.stalls_end = scheduler.stalls_end.max(end);
     }
     quick_switches::wake_rivals(call);
+}
+
+/// Ends the holds that are in progress.
+pub(crate) fn release_all(kernel: &mut Kernel) {
+    let now = kernel.now();
+    let scheduler = &mut kernel.scheduler;
+    if scheduler.holds_end <= now {
+        return;
+    }
+    scheduler.time_held = scheduler.time_held.saturating_sub(scheduler.holds_end - now);
+    scheduler.time_paused =
+        scheduler.time_paused.saturating_sub(scheduler.stalls_end.saturating_sub(now));
+    scheduler.holds_end = now;
+    scheduler.stalls_end = scheduler.stalls_end.min(now);
+
+    for tid in Vec::from_iter(kernel.tasks.threads.keys().copied()) {
+        match &mut kernel.tasks.thread(tid).state {
+            State::Running { from: time }
+            | State::Entering { from: time }
+            | State::Preempted { until: time } => *time = now.min(*time),
+            State::Blocked(_) => {}
+        }
+    }
 }

@@ -17,10 +17,15 @@ const FIRST_IN_CONTAINER: Pid = 7;
 const OUTSIDE: Pid = 0;
 
 impl Tasks {
-    pub(super) fn new_pid(&mut self) -> Pid {
+    /// The lowest ID that the next thread or process can get.
+    pub(crate) const fn next_pid(&self) -> Pid {
         let first = if self.container.is_some() { FIRST_IN_CONTAINER } else { FIRST_ON_MACHINE };
+        first + self.created
+    }
+
+    pub(super) fn new_pid(&mut self) -> Pid {
         loop {
-            let pid = first + self.created;
+            let pid = self.next_pid();
             self.created += 1;
             // A debugging shell outlives the restart of its container.
             if self.find(pid).is_none() {

@@ -106,6 +106,7 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
     let Some(recorder) = &mut scheduler.recorder else { return tracing::run(call, turn) };
     if scheduler.holds.schedule.is_none()
         && !scheduler.holds.preemption.has_stalls()
+        && scheduler.holds.lateness.is_none()
         && !has_runtime
     {
         return tracing::run(call, turn);

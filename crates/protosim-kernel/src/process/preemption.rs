@@ -16,6 +16,10 @@ use crate::event::{Event, HeldAt};
 use crate::machine::Stall;
 use crate::platform::{Activation, PlaceId, SurveyedThread, Tripwire};
 
+/// Each stop at a reading of a clock is slow, and a runtime may read its monotonic clock all the time.
+/// After this many, only system calls separate two readings.
+const CLOCK_STOPS_MAX: u32 = 200;
+
 /// A stall that has begun.
 #[derive(Clone, Debug)]
 struct ActiveStall {
@@ -79,11 +83,20 @@ pub(crate) struct Preemption {
     pub(crate) failpoints: Vec<(&'static str, PlaceId)>,
     /// Whether a thread has just reached a failpoint, which ends the step of the machine.
     pub(super) is_at_failpoint: bool,
+    /// How often threads have stopped only because they have read a clock.
+    pub(super) stops_at_clock_reads: u32,
 }
 
 impl Preemption {
     pub(super) const fn has_stalls(&self) -> bool {
         !self.stalls.is_empty()
+    }
+
+    /// Whether a thread must stop after each reading of a clock, so that a stall can hold it there.
+    pub(super) fn awaits_clock_read(&self) -> bool {
+        let mut unfinished = self.stalls.iter().filter(|active| active.done < active.stall.times);
+        self.stops_at_clock_reads < CLOCK_STOPS_MAX
+            && unfinished.any(|active| active.stall.place == Activation::ClockRead.name())
     }
 
     /// The visits that the stall at a place has counted towards its next hold.
@@ -144,15 +157,17 @@ pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
 /// Counts the activation of the caller as a visit. Returns whether a stall holds it.
 pub(super) fn holds_activation(call: &mut Call<'_>) -> bool {
     let thread = call.thread();
-    let Some(activation) = thread.activation.take() else { return false };
-    let spared_until = thread.spared_until;
+    let activations = [thread.activation.take(), thread.last_act.take()];
+    activations.into_iter().flatten().any(|activation| holds_at(call, activation))
+}
+
+fn holds_at(call: &mut Call<'_>, activation: Activation) -> bool {
     if let Some(census) = &mut call.kernel.scheduler.survey {
-        match activation {
-            Activation::Start => census.starts += 1,
-            Activation::Wakeup => census.wakeups += 1,
-            Activation::SyscallExit => census.syscall_exits += 1,
-        }
+        census.count(activation);
     }
+    // A stall at these is meant for each of a few visits, which may come in quick succession.
+    let holds_each = matches!(activation, Activation::ClockRead | Activation::TimerExpiry);
+    let spared_until = if holds_each { 0 } else { call.thread().spared_until };
 
     let now = call.kernel.now();
     let mut longest = None;

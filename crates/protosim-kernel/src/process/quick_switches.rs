@@ -28,7 +28,7 @@ pub(super) fn scaled(call: &Call<'_>, delay: Nanos) -> Nanos {
 }
 
 /// Only its length tells a wait for the GIL from any other one.
-fn is_wait_for_gil(started: Nanos, until: Option<Nanos>) -> bool {
+pub(super) fn is_wait_for_gil(started: Nanos, until: Option<Nanos>) -> bool {
     let lengths = SWITCH_INTERVAL - EARLINESS_MAX..=SWITCH_INTERVAL;
     until.is_some_and(|until| lengths.contains(&until.saturating_sub(started)))
 }

@@ -19,7 +19,7 @@ mod dotnet;
 mod go;
 mod invoke;
 mod java;
-mod peek;
+pub(super) mod peek;
 mod python;
 mod ruby;
 
@@ -64,6 +64,18 @@ pub(super) struct RuntimeState {
     is_named_ruby: bool,
     driver: Option<Box<Driver>>,
     budget: Budget,
+}
+
+impl RuntimeState {
+    /// Makes all further draws independent of what has happened so far.
+    pub(super) fn start_over(&mut self) {
+        self.budget = Budget::default();
+        match self.driver.as_deref_mut() {
+            Some(Driver::Python(python)) => python.start_over(),
+            Some(Driver::Java(jvm)) => jvm.start_over(),
+            Some(Driver::Go(_) | Driver::Ruby(_) | Driver::Dotnet(_)) | None => {}
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -175,7 +187,7 @@ fn has_rival(call: &Call<'_>, within: Nanos) -> bool {
 }
 
 /// Whether a trap has another cause than a tripwire that has since been removed from the turn.
-fn ends_turn(trap: &Trap, turn: &Turn) -> bool {
+pub(super) fn ends_turn(trap: &Trap, turn: &Turn) -> bool {
     *trap != Trap::Reached || turn.tripwires.iter().any(|tripwire| tripwire.visits == 0)
 }
 

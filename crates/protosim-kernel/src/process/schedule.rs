@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::baseline::Baseline;
 use super::{Pid, State};
 use crate::abi::*;
 use crate::call::Call;
@@ -104,6 +105,7 @@ struct Contender {
 pub(crate) struct Schedule {
     points: Vec<Point>,
     strategy: Strategy,
+    pub(crate) baseline: Baseline,
     threads: BTreeMap<Pid, Contender>,
     /// The thread that was chosen last.
     running: Pid,
@@ -161,10 +163,11 @@ impl Schedule {
     /// Draws the rank of a thread that has arrived at an event.
     fn arrive(&mut self, tid: Pid, key: u64, seed: Seed) {
         let Self { strategy, progress, .. } = *self;
+        let thread = self.baseline.key(tid);
         let contender = self.contender(tid);
         let visit = contender.visits.entry(key).or_default();
         *visit += 1;
-        let draw = seed.draw("rank", &[tid.into(), key, *visit]);
+        let draw = seed.draw("rank", &[thread, key, *visit]);
         contender.class = Class::Ordinary;
         contender.rank = match strategy {
             // Threads in the same code often share their priorities. Otherwise, one of many would
@@ -175,7 +178,7 @@ impl Schedule {
             }
             Strategy::Priorities => draw,
             Strategy::RandomWalk => {
-                let slowness = seed.below(RATES, "rate", &[tid.into(), contender.period]);
+                let slowness = seed.below(RATES, "rate", &[thread, contender.period]);
                 progress + (exponential(draw) << slowness)
             }
         };
@@ -216,14 +219,14 @@ fn is_event(number: Sysno) -> bool {
 
 /// Adds the points at which the caller's next turn ends.
 pub(super) fn add_tripwires(call: &mut Call<'_>, tripwires: &mut Vec<Tripwire>) {
-    let now = call.kernel.now();
+    let period = call.kernel.scheduler.baseline.periods(call.kernel.now(), PERIOD);
     let Some(schedule) = &mut call.kernel.scheduler.holds.schedule else { return };
     if schedule.stops >= FREE_STOPS + schedule.calls / CALLS_PER_STOP {
         return;
     }
     let contender = schedule.contender(call.tid);
-    if contender.period != now / PERIOD {
-        contender.period = now / PERIOD;
+    if contender.period != period {
+        contender.period = period;
         contender.stops.fill(0);
     }
     for (point, stops) in schedule.points.iter().zip(&schedule.threads[&call.tid].stops) {

@@ -17,14 +17,18 @@ use std::rc::Rc;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::baseline::Baseline;
 use super::call_stacks::{self, CallStacks};
 use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
 use super::interleaving::Recorder;
+use super::lateness::TimedWait;
+use super::shared_resources::{self, ResourceRecorder};
 use super::signal::Info;
+use super::statics::Statics;
 use super::{
-    Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, linking, overtaking,
-    preemption, runtime, schedule, time, warm_start,
+    Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, lateness, linking,
+    overtaking, preemption, runtime, schedule, time, warm_start,
 };
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
@@ -85,6 +89,13 @@ pub(crate) struct Scheduler {
     choices: u64,
     /// Replaces the machine's seed in those choices.
     pub(crate) seed: Option<Seed>,
+    pub(crate) baseline: Baseline,
+    /// Present if the switches between threads are recorded: see [`count_switch`].
+    pub(crate) switch_sites: Option<BTreeSet<u32>>,
+    /// Present while an inventory notes what tests share.
+    pub(crate) resources: Option<ResourceRecorder>,
+    /// What that needs to know about the static variables of the current test executable.
+    pub(super) statics: Option<Statics>,
     /// The active faults that pause threads.
     pub(crate) holds: Holds,
     /// When all holds so far will have ended.
@@ -143,6 +154,14 @@ impl Scheduler {
 
     pub(crate) const fn work_time(&self) -> Nanos {
         self.turns * CALL_TIME + self.repeated
+    }
+
+    /// Makes all further draws independent of what has happened so far.
+    pub(crate) const fn start_over(&mut self, baseline: Baseline) {
+        self.baseline = baseline;
+        self.current = None;
+        self.period = 0;
+        self.choices = 0;
     }
 
     /// Notes that a thread takes a turn.
@@ -268,7 +287,7 @@ fn wake_waiters(kernel: &mut Kernel) {
 
 /// Draws the next thread and the length of its slice.
 fn choose(kernel: &mut Kernel) -> Option<Slice> {
-    let period = kernel.now() / PERIOD;
+    let period = kernel.scheduler.baseline.periods(kernel.now(), PERIOD);
     let scheduler = &mut kernel.scheduler;
     if scheduler.period != period {
         scheduler.period = period;
@@ -281,6 +300,11 @@ fn choose(kernel: &mut Kernel) -> Option<Slice> {
     if let Some(schedule) = &mut scheduler.holds.schedule {
         let tid = schedule.choose(ready, kernel.seed, &mut kernel.events);
         return Some(Slice { tid, steps_left: schedule::SLICE_STEPS });
+    }
+    if let Some(lateness) = &mut scheduler.holds.lateness
+        && let Some(tid) = lateness.choose(&scheduler.baseline, ready)
+    {
+        return Some(Slice { tid, steps_left: 1 });
     }
 
     // Separate bits of one draw select the thread and the length.
@@ -349,6 +373,9 @@ pub(super) fn step(call: &mut Call<'_>) {
     }
 
     call.args = call.thread().registers.arguments();
+    if call.kernel.scheduler.holds.preemption.has_stalls() {
+        lateness::note_retry(call);
+    }
     match std::mem::replace(&mut call.thread().state, State::Running { from: 0 }) {
         State::Running { .. } => execute(call, false),
         State::Preempted { .. } => execute(call, true),
@@ -378,7 +405,8 @@ fn charge(call: &mut Call<'_>, span: Nanos) {
     }
 }
 
-/// Counts a context switch, unless `next` also had the previous turn.
+/// Counts a context switch, unless `next` also had the previous turn. Its *site* is a hash of the
+/// place where one thread has stopped, and the place where the other one goes on.
 fn count_switch(kernel: &mut Kernel, next: Pid) {
     let Some((previous, _)) = kernel.scheduler.last else { return };
     if previous == next {
@@ -390,12 +418,16 @@ fn count_switch(kernel: &mut Kernel, next: Pid) {
     } else {
         kernel.scheduler.switches.involuntary += 1;
     }
+    if let Some(sites) = &mut kernel.scheduler.switch_sites {
+        let from = holds::call_site(0, &thread.registers);
+        sites.insert(holds::call_site(from, &kernel.tasks.threads[&next].registers) as u32);
+    }
 }
 
 /// Lets the thread execute instructions until its next trap. `is_resuming` means that its last turn
 /// ended at a breakpoint.
 fn execute(call: &mut Call<'_>, is_resuming: bool) {
-    if preemption::holds_activation(call) {
+    if preemption::holds_activation(call) || lateness::holds(call, is_resuming) {
         return;
     }
     if !is_resuming && !call.deliver_signals() {
@@ -412,11 +444,17 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         ..plain_turn(call)
     };
 
+    let stops_at_clock_read = call.kernel.scheduler.holds.preemption.awaits_clock_read();
+    if stops_at_clock_read {
+        turn.clock_reads = 1;
+    }
+    let allowed_reads = turn.clock_reads;
+
     let first_point = turn.tripwires.len();
     if !warm_start::includes(call) {
         schedule::add_tripwires(call, &mut turn.tripwires);
     }
-    let (trap, pause) = runtime::run(call, &mut turn);
+    let (trap, pause) = shared_resources::run(call, &mut turn);
     let syscall = if trap == Trap::Call { call.thread().registers.syscall() } else { None };
     overtaking::note_turn(call, syscall);
     preemption::end_turn(call, &turn.tripwires);
@@ -437,11 +475,22 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
 
     call.kernel.scheduler.last = activity.map(|activity| (call.tid, activity));
 
-    let reads = Turn::CLOCK_READS.saturating_sub(turn.clock_reads);
+    let reads = allowed_reads.saturating_sub(turn.clock_reads);
     if turn.wall_clock_reads > 0 {
         note_wall_clock_reads(call.kernel, &turn, reads);
+        if !matches!(trap, Trap::Reached) {
+            call.thread().last_act = Some(Activation::ClockRead);
+        }
     }
     charge(call, CALL_TIME + u64::from(reads) * Turn::CLOCK_READ);
+    take_trap(call, trap, syscall, stops_at_clock_read);
+    if let Some(pause) = pause {
+        runtime::apply(call, pause);
+    }
+}
+
+/// Puts the thread into the state that follows from the end of its turn.
+fn take_trap(call: &mut Call<'_>, trap: Trap, syscall: Option<Sysno>, stops_at_clock_read: bool) {
     let now = call.kernel.now();
     match trap {
         Trap::Call => {
@@ -453,6 +502,10 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         }
         // A stall, a failpoint or the schedule has set the thread's state already.
         Trap::Reached => {}
+        // One reading is no sign of a busy loop.
+        Trap::Preempted if stops_at_clock_read => {
+            call.kernel.scheduler.holds.preemption.stops_at_clock_reads += 1;
+        }
         Trap::Preempted => {
             call.thread().state = State::Running { from: now + call.thread().back_off() }
         }
@@ -468,9 +521,6 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
             call.kernel.events.push(Event::Failed(RunError { program, thread: call.tid, failure }));
             call.kernel.scheduler.has_failed = true;
         }
-    }
-    if let Some(pause) = pause {
-        runtime::apply(call, pause);
     }
 }
 
@@ -501,6 +551,7 @@ fn enter(call: &mut Call<'_>) {
     if let Some(number) = call.thread().registers.syscall() {
         call.number = number;
         linking::before_call(call);
+        shared_resources::before_call(call);
         return serve(call);
     }
     let Registers(registers) = &mut call.thread().registers;
@@ -538,6 +589,7 @@ fn serve(call: &mut Call<'_>) {
 
     record(call, result, caller[Registers::PC], caller[Registers::SP]);
     call_stacks::record(call, result);
+    shared_resources::note_call(call, result);
     let made_no_progress = !call.attempt.is_retry && table::made_no_progress(call.number, result);
     if !made_no_progress && !table::is_local(call.number) {
         call.kernel.wait_queues.notify(Channel::Anything);
@@ -627,6 +679,11 @@ fn block(
             };
 
             call.thread().state = State::Blocked(Box::new(blocked));
+            if let Some(census) = &mut call.kernel.scheduler.survey
+                && let Some(wait) = TimedWait::of(&call.kernel.tasks.threads[&call.tid])
+            {
+                census.note_timeout(wait.length());
+            }
             if on_signal != OnSignal::Wait {
                 preemption::release_overtaken(call);
             }

@@ -18,7 +18,7 @@ fn quoted(bytes: &[u8], most: usize) -> String {
 }
 
 /// The path at `address`, if the call has read it. Paths are read in consecutive chunks.
-fn path_read_at(call: &Call<'_>, address: u64) -> Option<Vec<u8>> {
+pub(crate) fn path_read_at(call: &Call<'_>, address: u64) -> Option<Vec<u8>> {
     let mut path = call.attempt.bytes_read_at(address)?.to_vec();
     while !path.contains(&0)
         && let Some(chunk) = call.attempt.bytes_read_at(address + path.len() as u64)

@@ -444,6 +444,7 @@ impl Surveyor {
                 sharing: candidate.sharing,
                 variables: candidate.variables.clone(),
                 threads: candidate.threads.len(),
+                synchronizes: matches!(candidate.kind, Kind::Lock | Kind::Atomic),
                 is_own: origin == Origin::Own,
                 // Extrapolate from the part of the survey in which it had a breakpoint.
                 visits: u32::from(candidate.visits).saturating_mul(self.switches)

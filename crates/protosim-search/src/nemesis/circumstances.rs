@@ -4,7 +4,8 @@
 //! test runner reads some of them only when it starts. Those need a run of the whole suite from
 //! scratch.
 
-use protosim_cluster::circumstance::{Circumstance, SECOND};
+use protosim_cluster::circumstance::{Circumstance, ExtremeDraw, SECOND};
+use protosim_cluster::config::Config;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::search::Draw;
 use protosim_cluster::suite::{CalmResult, TestProfile, Variation};
@@ -20,8 +21,14 @@ const PROCESSORS_PPM: u32 = 300_000;
 /// The soonest that the wall clock begins a new second.
 const PHASE_MIN: Span = Span::from_us(10);
 
+/// The number of dates at which calendar code tends to break.
+pub const SPECIAL_DATES: u64 = MOMENTS.len() as u64;
+
 /// A sequential suite gets two moments in each of these rounds.
-const ROUNDS_FOR_MOMENTS: u64 = MOMENTS.len() as u64 / 2;
+const ROUNDS_FOR_MOMENTS: u64 = SPECIAL_DATES / 2;
+
+/// This many of the first random draws of a test each get a low and a high value.
+const EXTREME_DRAWS: u64 = 32;
 
 /// What a seed of a test command is mainly for. Consecutive seeds take turns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,6 +121,7 @@ pub(crate) fn vary_circumstances(draw: &Draw<'_>, scenario: &mut Scenario) {
     let section = &mut scenario.cluster;
     let all = &mut section.circumstances;
     all.push(Circumstance::Phase(phase(draw, stream)));
+    all.extend(extreme_draw(draw).map(Circumstance::ExtremeDraw));
     let (SuiteTurn::Circumstances, round) = SuiteTurn::of(draw) else { return };
 
     if stream.chance_ppm(EVEN_PPM) {
@@ -130,10 +138,7 @@ pub(crate) fn vary_circumstances(draw: &Draw<'_>, scenario: &mut Scenario) {
         }
         section.boot = true;
     }
-    let moment = MOMENTS[small(round % MOMENTS.len() as u64) as usize];
-    let time = moment.next(draw.config.date.unwrap_or_default(), draw.config.load.last_day);
-    all.extend(time.map(Circumstance::Date));
-    all.extend(moment.zone.map(|zone| Circumstance::TimeZone(zone.to_owned())));
+    all.extend(special_date(draw.config, round));
     // The number is drawn in any case, so that the later draws do not depend on Python.
     let hash_seed = small(stream.within(1, 9_999));
     if may_run_python(draw) {
@@ -142,9 +147,38 @@ pub(crate) fn vary_circumstances(draw: &Draw<'_>, scenario: &mut Scenario) {
     if stream.chance_ppm(PROCESSORS_PPM) {
         all.push(Circumstance::Processors(*stream.pick(&PROCESSORS)));
     }
-    // A user who has set a variable has made it part of the test.
-    let pinned = &draw.config.load.inherited_variables;
-    all.retain(|each| each.variable().is_none_or(|(name, _)| !pinned.contains(name)));
+    all.retain(|each| !is_pinned(draw.config, each));
+}
+
+/// The date with this number, and its time zone. The numbers start over after [`SPECIAL_DATES`].
+#[must_use]
+pub fn special_date(config: &Config, number: u64) -> Vec<Circumstance> {
+    let moment = MOMENTS[small(number % SPECIAL_DATES) as usize];
+    let time = moment.next(config.date.unwrap_or_default(), config.load.last_day);
+    let mut all = Vec::from_iter(time.map(Circumstance::Date));
+    all.extend(moment.zone.map(|zone| Circumstance::TimeZone(zone.to_owned())));
+    all.retain(|each| !is_pinned(config, each));
+    all
+}
+
+/// A user who has set a variable has made it part of the test.
+fn is_pinned(config: &Config, circumstance: &Circumstance) -> bool {
+    circumstance.variable().is_some_and(|(name, _)| config.load.inherited_variables.contains(name))
+}
+
+/// The draw of a single test that takes an extreme value. The first schedules go through its draws,
+/// one at a time.
+fn extreme_draw(draw: &Draw<'_>) -> Option<ExtremeDraw> {
+    let is_random = |test: &TestProfile| test.uses.contains(&Variation::Randomness);
+    if !draw.config.load.boots_runner
+        || !draw.study.is_single_test()
+        || !may_observe(draw, is_random)
+    {
+        return None;
+    }
+    let index = (draw.seed.number() % TestProfile::SEEDS).checked_sub(1)?;
+    (index < 2 * EXTREME_DRAWS)
+        .then(|| ExtremeDraw { after: small(index / 2), high: index % 2 == 1 })
 }
 
 #[cfg(test)]

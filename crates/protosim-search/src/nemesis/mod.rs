@@ -26,6 +26,7 @@ mod schedules;
 mod sites;
 mod wall_clocks;
 
+pub use self::circumstances::{SPECIAL_DATES, special_date};
 pub(crate) use self::circumstances::{SuiteTurn, is_undelayed, vary_circumstances};
 pub(crate) use self::conditions::{
     BRIDGE_US, Conditions, Theme, can_check_idle_traffic, draw_idle_traffic,
@@ -34,5 +35,5 @@ pub(crate) use self::named::index_beside_random;
 pub(crate) use self::plan::{EVEN_PPM, SLOW_DISK_PERCENT};
 pub use self::plan::{FRESH_PPM, Plan, apart, event, small};
 pub use self::schedules::SUITE_ROUND_LENGTH;
-pub(crate) use self::schedules::schedule_suites;
+pub(crate) use self::schedules::{longest_starvation, schedule_suites};
 pub(crate) use self::wall_clocks::offset_wall_clocks;

@@ -9,7 +9,7 @@
 
 use std::cmp::Reverse;
 
-use protosim_cluster::config::Faults;
+use protosim_cluster::config::{Config, Faults};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::search::Draw;
 use protosim_engine::engine::{NodeSet, Seed, Span, Time};
@@ -114,6 +114,11 @@ fn tour<'a>(sites: &[&'a Site], tactic: Tactic, round: u64) -> Vec<&'a Site> {
     sites.into_iter().skip(first).step_by(rounds).collect()
 }
 
+/// The longest time for which a thread of a suite is held. The suite must be able to finish in time.
+pub(crate) fn longest_starvation(config: &Config) -> Span {
+    config.faults.max_delay.min(config.drain_timeout().percent(25))
+}
+
 /// Gives a schedule to each suite that has concurrent threads. Returns the machines on which further
 /// delays would spoil it.
 pub(crate) fn schedule_suites(draw: &Draw<'_>, scenario: &mut Scenario) -> NodeSet {
@@ -154,8 +159,7 @@ impl Plan<'_> {
         activations: &[&Site],
     ) -> Tactic {
         let code = self.candidates(code);
-        // The suite must be able to finish in time.
-        let starvation = self.config.faults.max_delay.min(self.config.drain_timeout().percent(25));
+        let starvation = longest_starvation(self.config);
         let (tactic, round) = match turn {
             (Tactic::AwaitSleeper, round) if !code.iter().any(is_compiled) => {
                 (Tactic::RandomWalk, round)

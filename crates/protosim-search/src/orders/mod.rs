@@ -81,7 +81,7 @@ fn order(
         tests.reverse();
     } else if !twice && (turn != SuiteTurn::Circumstances || reordering == Reordering::Listed) {
         // Nested groups often build on each other, which would hide what the circumstances break.
-        tests.sort_by_cached_key(|(name, profile)| rank(seed, name, profile));
+        shuffle_tests(seed, &mut tests);
     }
     Order {
         tests: tests.into_iter().map(|(name, _)| name).collect(),
@@ -91,7 +91,12 @@ fn order(
     }
 }
 
-/// The tests of a file, class or group stay together, so that their fixtures are set up only once.
+/// Puts tests into the order of a seed. Those of a file, class or group stay together, so that their
+/// fixtures are set up only once.
+pub fn shuffle_tests(seed: Seed, tests: &mut [(String, TestProfile)]) {
+    tests.sort_by_cached_key(|(name, profile)| rank(seed, name, profile));
+}
+
 fn rank(seed: Seed, name: &str, profile: &TestProfile) -> Vec<u64> {
     // The path of a file differs between computers.
     let file = profile.file.as_deref().and_then(|path| path.rsplit('/').next()).unwrap_or_default();

@@ -8,6 +8,7 @@
 mod build;
 mod certificates;
 mod mirror;
+mod parallelism;
 mod plan;
 mod recorder;
 mod runners;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
-use protosim_cluster::suite::RunnerVersion;
+use protosim_cluster::suite::{Overlap, RunnerVersion};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_plugins::Source;
@@ -47,6 +47,8 @@ pub(super) struct Plan {
     pub(super) reporting: Reporting,
     /// Set if the runner can change the order of its tests.
     pub(super) native: Option<NativeRunner>,
+    /// The tests that the runner would start at the same time.
+    pub(super) overlap: Overlap,
     /// The paths and contents of files that exist only on the simulated machine.
     pub(super) files: Vec<(String, String)>,
     /// The variables from a wrapper that is not simulated itself. Like the user's, they may be secret.
@@ -55,7 +57,14 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) const fn new(processes: Vec<Process>, reporting: Reporting) -> Self {
-        Self { processes, reporting, native: None, files: Vec::new(), inherited: BTreeMap::new() }
+        Self {
+            processes,
+            reporting,
+            native: None,
+            overlap: Overlap::Unknown,
+            files: Vec::new(),
+            inherited: BTreeMap::new(),
+        }
     }
 
     /// Installs the files of a plugin in [`GUEST_DIRECTORY`].
@@ -66,6 +75,11 @@ impl Plan {
 
     pub(super) fn with_native(self, runner: NativeRunner) -> Self {
         Self { native: Some(runner), ..self }
+    }
+
+    /// Sets the tests that the runner would start at the same time, unless it `is_serial`.
+    pub(super) fn with_overlap(self, overlap: Overlap, is_serial: bool) -> Self {
+        if is_serial { self } else { Self { overlap, ..self } }
     }
 
     /// Writes the plan to a private file, which is deleted when the result is dropped.
@@ -116,6 +130,7 @@ impl Plan {
                 },
                 runners: process.runners.clone(),
                 harness: process.harness,
+                overlap: self.overlap,
                 scope: process.test.clone().map_or(Scope::All, Scope::Test),
             });
         }

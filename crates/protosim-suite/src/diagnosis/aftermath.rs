@@ -75,6 +75,12 @@ impl Timing {
         }
     }
 
+    /// This passing run, with any longer wait of an `undelayed` one. A hold hides the wait that it
+    /// overlaps, so a failing run whose holds fall elsewhere would seem to have a new one.
+    pub(super) fn with_waits_of(self, undelayed: &Self) -> Self {
+        Self { silence: self.silence.max(undelayed.silence), ..self }
+    }
+
     /// The longest wait of all threads in this failing run, unless the `passing` run has one of
     /// about that length.
     pub(super) fn extra_wait(&self, passing: &Self) -> Option<Span> {
@@ -150,6 +156,14 @@ mod tests {
         assert_eq!(aftermath([1, 6_980, 1_499, 0], [1, 6_981, 1_226, 0]), None);
         let stuck = Some(Aftermath::Stuck(Span::from_ms(1_499)));
         assert_eq!(aftermath([1, 6_980, 1_499, 0], [1, 6_981, 100, 0]), stuck);
+    }
+
+    #[test]
+    fn sleep_that_a_hold_has_hidden_in_the_passing_run_is_no_hang() {
+        let with_silence = |ms| Timing { silence: Span::from_ms(ms), ..Timing::default() };
+        let (failing, passing) = (with_silence(100), with_silence(20));
+        assert!(failing.extra_wait(&passing).is_some());
+        assert_eq!(failing.extra_wait(&passing.with_waits_of(&with_silence(100))), None);
     }
 
     #[test]

@@ -69,7 +69,7 @@ impl CauseClass {
             | Circumstance::Phase(_)
             | Circumstance::Uptime(_)
             | Circumstance::TimeZone(_) => Self::Clock,
-            Circumstance::HashSeed(_) => Self::Randomness,
+            Circumstance::HashSeed(_) | Circumstance::ExtremeDraw(_) => Self::Randomness,
             Circumstance::Processors(_)
             | Circumstance::CoarseFileTimes
             | Circumstance::ReusedPorts => Self::Environment,
@@ -220,6 +220,10 @@ fn condition_of(circumstance: &Circumstance) -> String {
         Circumstance::ReusedPorts => "if a port that was just free is handed out again".to_owned(),
         Circumstance::Interleaving(_) => "if its threads are reordered".to_owned(),
         Circumstance::QuickSwitches => "with a short switch interval".to_owned(),
+        Circumstance::ExtremeDraw(draw) => {
+            let end = if draw.high { "top" } else { "bottom" };
+            format!("if its random draw number {} is at the {end} of its range", draw.after + 1)
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 //!
 //! | what remains | class |
 //! |---|---|
+//! | a test that runs at the same time | a race: see `neighbor` |
 //! | only the phase of the clocks | clock: see `phase` |
 //! | a schedule or stalls | a race or a margin: see `timing` and `lateness` |
 //! | other tests, or their absence | order: see `order` |
@@ -23,6 +24,7 @@ mod aftermath;
 mod cause;
 mod lateness;
 mod native;
+mod neighbor;
 mod order;
 mod origin;
 mod phase;
@@ -145,6 +147,9 @@ struct Diagnosis<'a> {
 
 impl Diagnosis<'_> {
     fn find_cause(&mut self) -> Option<Cause> {
+        if self.needs_neighbor()? {
+            return self.clash();
+        }
         if let Some(cause) = self.phase() {
             return Some(cause);
         }
@@ -468,7 +473,8 @@ impl Diagnosis<'_> {
     /// Whether the test may have a second thread, a process or a connection. The threads of its
     /// runner do not count.
     fn has_rivals(&self) -> bool {
-        self.test.as_ref().is_none_or(|(_, profile)| profile.has_rivals())
+        self.best.cluster.neighbor.is_some()
+            || self.test.as_ref().is_none_or(|(_, profile)| profile.has_rivals())
     }
 
     /// Whether timing can matter to the test.

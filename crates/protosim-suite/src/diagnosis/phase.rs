@@ -10,6 +10,9 @@ use protosim_cluster::circumstance::{Circumstance, SECOND};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::suite::Variation;
 use protosim_engine::engine::Span;
+use protosim_engine::faults::{Fault, Step};
+use protosim_engine::scenario::Action;
+use protosim_kernel::platform::Activation;
 
 use super::{Cause, CauseClass, Diagnosis, OTHER_SEEDS};
 
@@ -77,6 +80,38 @@ impl Diagnosis<'_> {
             let shifted = self.changed(|scenario| shift_clocks(scenario, number));
             if !self.fails(&shifted)? {
                 return Some(phase_cause());
+            }
+        }
+        None
+    }
+
+    /// The cause of a failure that only needs two readings of the wall clock to differ. A directed
+    /// schedule has held the test after each of its readings.
+    pub(super) fn tick_between_readings(&mut self) -> Option<Cause> {
+        if self.has_rivals() {
+            return None;
+        }
+        let is_at_reading = |step: &&Step<_>| {
+            let Some(Fault::Stall { at: Some(place), .. }) = Action::fault(&step.action) else {
+                return false;
+            };
+            place == Activation::ClockRead.name()
+        };
+        let step = self.best.steps.iter().find(is_at_reading)?.clone();
+        let Some(&Fault::Stall { times: readings, .. }) = step.action.fault() else { return None };
+        for reading in 0..readings {
+            let mut once = step.clone();
+            if let Some(Fault::Stall { after, times, .. }) = once.action.fault_mut() {
+                *after = reading;
+                *times = 1;
+            }
+            if self.try_change(|scenario| scenario.steps = vec![once])? {
+                let condition = "if the wall clock ticks between two of its readings".to_owned();
+                return Some(Cause::new(
+                    CauseClass::Clock,
+                    Some(condition),
+                    &self.plain_circumstances(),
+                ));
             }
         }
         None

@@ -54,7 +54,7 @@ impl Simulator for ClusterSimulator<'_> {
     }
 
     fn has_interpreter(&self, test: Option<&str>) -> bool {
-        let of_test = test.map(|test| self.cluster.survey_of_test(test));
+        let of_test = test.map(|test| self.cluster.survey_of_test(test, None));
         let survey = of_test.as_deref().unwrap_or_else(|| self.cluster.survey());
         survey.sites.iter().any(|site| site.sharing == Sharing::Interpreter)
     }

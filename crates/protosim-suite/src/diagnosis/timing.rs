@@ -64,6 +64,9 @@ pub(super) enum Effect {
 impl Diagnosis<'_> {
     pub(super) fn timing(&mut self) -> Option<Cause> {
         self.remove_circumstances()?;
+        if let Some(cause) = self.tick_between_readings() {
+            return Some(cause);
+        }
         // No timeout excuses the other kinds of failures.
         if self.symptom == Symptom::Hang {
             return Some(self.race());
@@ -103,10 +106,12 @@ impl Diagnosis<'_> {
             return Some(Effect::Other(self.randomness()));
         }
 
+        let undelayed = self.last_pass.unwrap_or_default();
         if !self.try_holds(nap)? && !self.try_holds(longest)? {
             return None;
         }
         let passing_hold = if self.pause > nap { self.shorten_pause() } else { None };
+        self.last_pass = self.last_pass.map(|closest| closest.with_waits_of(&undelayed));
         // The latest experiments are the two closest ones on either side of the margin.
         let aftermath = self.aftermath(Span::ZERO);
         let passing = self.last_pass;
@@ -146,7 +151,10 @@ impl Diagnosis<'_> {
             // A long pause breaks a deadline even if a much shorter one would show a bug. So if the
             // time has run out far from the margin, the cause is unknown.
             let is_near_margin = passing_hold?.times(2) >= hold;
-            return is_near_margin.then(|| Effect::Other(self.margin(trigger)));
+            let margin = is_near_margin.then(|| self.margin(trigger))?;
+            // Such a pause has only moved the test to the tick.
+            let class = if self.needs_tick() { CauseClass::Clock } else { margin.class };
+            return Some(Effect::Other(Cause { class, ..margin }));
         };
         let mut cause = Cause::new(class, Some(trigger), &self.plain_circumstances());
         if is_within_tick && self.needs_tick() {

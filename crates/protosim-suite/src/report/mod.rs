@@ -69,6 +69,11 @@ impl SuiteResults {
         self.summary.is_warning(signature, &self.tolerated)
     }
 
+    /// Whether a margin is only a warning.
+    pub(crate) fn tolerates_margins(&self) -> bool {
+        self.tolerated.contains(&CauseClass::Margin)
+    }
+
     /// Whether the failures with this signature are not even worth a warning.
     pub(crate) fn is_ignored(&self, signature: u64) -> bool {
         let class = self.summary.cause(signature).map(|cause| cause.class);
@@ -198,6 +203,7 @@ impl Extension for SuiteResults {
             additions.has_judged_nothing =
                 share.total > 0 && share.reached == 0 && summary.whole_suite_runs == 0;
             additions.share = Some(share);
+            additions.is_partial = summary.unconfirmed().next().is_some();
         } else {
             additions.has_strategies = !summary.tests.is_empty();
         }

@@ -23,6 +23,9 @@ fn uses(profile: &TestProfile) -> String {
         return "(stopped: too costly)".to_owned();
     }
     let names: Vec<_> = profile.uses.iter().map(|used| used.name()).collect();
+    if names.is_empty() && profile.reads_date {
+        return "the date".to_owned();
+    }
     if names.is_empty() { NOTHING_TO_VARY.to_owned() } else { names.join(", ") }
 }
 
@@ -145,13 +148,7 @@ pub(super) fn rows(summary: &TestSummary, is_verbose: bool) -> Vec<Row> {
         }
         rows.push(("searched", format!("{tests}, with {each}")));
     }
-    rows.push(match summary.whole_suite_runs {
-        0 => (
-            "whole suite",
-            "not searched, so tests that disturb each other may be missed".to_owned(),
-        ),
-        runs => ("whole suite", counted(runs, "schedule")),
-    });
+    rows.extend(shared_runs(summary));
     if plain > 0 {
         let mut text = format!("{} with {NOTHING_TO_VARY}", counted(plain, "test"));
         if never_alone > 0 {
@@ -174,6 +171,35 @@ pub(super) fn rows(summary: &TestSummary, is_verbose: bool) -> Vec<Row> {
     }
     let stopped = Vec::from_iter(stopped.iter().map(String::as_str));
     list("unfinished", "a run was stopped, and may be slow or stuck", &stopped);
+    let what = "failed right after a pause, but the search ended before its analysis";
+    list("unconfirmed", what, &Vec::from_iter(summary.unconfirmed()));
+    let what = "failed only after another test had failed in the same process";
+    list("side effect", what, &Vec::from_iter(summary.side_effects()));
+    rows
+}
+
+/// The runs with more than one test.
+fn shared_runs(summary: &TestSummary) -> Vec<Row> {
+    let mut rows = Vec::new();
+    if summary.batches > 0 {
+        let runs = counted(summary.batches, "run");
+        rows.push(("batches", format!("{runs} of several tests each, in other orders")));
+    }
+    if summary.pairs.total > 0 {
+        let pairs = counted(summary.pairs.total, "pair");
+        let text = format!(
+            "{} of {pairs} of tests that use the same things",
+            count(summary.pairs.searched)
+        );
+        rows.push(("in parallel", text));
+    }
+    rows.push(match summary.whole_suite_runs {
+        0 => (
+            "whole suite",
+            "not searched, so tests that disturb each other may be missed".to_owned(),
+        ),
+        runs => ("whole suite", counted(runs, "schedule")),
+    });
     rows
 }
 
@@ -207,7 +233,7 @@ pub(super) struct TestRow<'a> {
     pub(super) details: String,
     /// What could make its runs differ.
     pub(super) uses: String,
-    /// The runs that it had to itself.
+    /// The runs in which it has had a schedule of its own.
     pub(super) schedules: u64,
     /// Its failures.
     pub(super) signatures: BTreeSet<u64>,
@@ -256,6 +282,8 @@ pub(super) fn all<'a>(summary: &'a TestSummary, runs: &Summary) -> Vec<TestRow<'
                 details += &format!(" ({}: {})", cause.class.name(), cause.condition);
             }
             (status, details)
+        } else if summary.probable_margins.contains(name) {
+            (TestStatus::NotSearched, "failed right after a pause, which is unconfirmed".to_owned())
         } else if let Some(reason) = why_not_searched(test) {
             (TestStatus::NotSearched, reason.to_owned())
         } else if test.passed > 0 {
@@ -298,6 +326,6 @@ mod tests {
         summary.tests.insert("a".into(), TestCounts { schedules: 14, ..test.clone() });
         assert_eq!(forecast(&summary, minute, minute), None);
         summary.tests.insert("b".into(), TestCounts { omission: Some(Omission::NoTime), ..test });
-        assert!(forecast(&summary, minute, minute / 2).unwrap().1.ends_with("`--duration 2m`"));
+        assert!(forecast(&summary, minute, minute / 2).unwrap().1.ends_with("`--duration 3m`"));
     }
 }

@@ -113,7 +113,9 @@ fn verdicts<'a>(
 /// The number of tests whose worst failure is a warning.
 pub(super) fn warning_count(results: &SuiteResults, runs: &Summary, context: &SweepContext) -> u64 {
     let all = verdicts(results, runs, context);
-    all.iter().filter(|verdict| matches!(verdict.severity, Severity::Warning(_))).count() as u64
+    let warnings = all.iter().filter(|verdict| matches!(verdict.severity, Severity::Warning(_)));
+    let summary = &results.summary;
+    (warnings.count() + summary.unconfirmed().count() + summary.side_effects().count()) as u64
 }
 
 /// The number of stable tests, and then the failing ones. Each class ends with its remedy.

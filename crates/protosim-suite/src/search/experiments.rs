@@ -23,12 +23,15 @@ const LIMIT_RUNS: u64 = 30;
 /// cause fails the command, so stopping on time would turn the last warnings into errors.
 const OVERTIME: Span = Span::from_secs(15);
 
+/// A failure that can wait for the next search gets no experiments after this share of that time.
+const BEGIN_PERCENT: u64 = 33;
+
 /// Runs the experiments that find the causes of failures.
 pub(super) struct Experiments<'a> {
     cluster: &'a Arc<Cluster>,
     command: &'a TestCommand,
     diagnoser: Diagnoser<'a>,
-    pub(super) overtime: Overtime<'a>,
+    pub(super) overtime: Arc<Overtime<'a>>,
 }
 
 /// The time for experiments after the end of the search.
@@ -42,8 +45,17 @@ pub(super) struct Overtime<'a> {
 impl Overtime<'_> {
     /// Whether the time for all experiments is up.
     pub(super) fn is_over(&self) -> bool {
+        self.has_used(self.length)
+    }
+
+    /// Whether the experiments on a further failure would probably end in time.
+    pub(super) fn has_time_to_begin(&self) -> bool {
+        !self.has_used(self.length.percent(BEGIN_PERCENT))
+    }
+
+    fn has_used(&self, time: Span) -> bool {
         (self.setup.plan.is_over)()
-            && self.since_end.get_or_init(Stopwatch::start).ns() >= self.length.as_ns()
+            && self.since_end.get_or_init(Stopwatch::start).ns() >= time.as_ns()
     }
 }
 
@@ -61,7 +73,7 @@ impl<'a> Experiments<'a> {
             cluster,
             command,
             diagnoser: Diagnoser::new(&cluster.config, inventory),
-            overtime: Overtime { setup, length, since_end: OnceLock::new() },
+            overtime: Arc::new(Overtime { setup, length, since_end: OnceLock::new() }),
         }
     }
 

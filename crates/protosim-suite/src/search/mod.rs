@@ -1,10 +1,11 @@
 //! The search for flaky tests: makes the runs, and passes each one through the same steps.
 //!
 //! If the test runner can run its tests one by one, `single_tests` gives each test its own runs, in
-//! `turns`. Otherwise `whole_command` runs the command under one seed after the other, until the
+//! `turns` and in `batches`. Otherwise `whole_command` runs the command under one seed after the other, until the
 //! `stop_rule` ends that. Both pass each outcome to [`Search::add`], which counts it, runs the
 //! `experiments` on its failures, and saves their files.
 
+mod batches;
 mod experiments;
 mod single_tests;
 mod stop_rule;
@@ -113,7 +114,7 @@ pub(crate) fn run(
             search.end_in_inventory(&outcome, wall_ns);
         }
         Some(first_run) if !inventory.tests.is_empty() => {
-            search.search_single_tests(&first_run, command.can_reorder())?;
+            search.search_single_tests(cluster, &first_run, command.can_reorder())?;
         }
         // If a runner has listed no test, the runs of its whole command report why.
         Some(_) | None => search.search_whole_command()?,
@@ -148,6 +149,9 @@ impl Search<'_> {
             Vec::from_iter(self.recorder.announcement(outcome))
         };
         self.recorder.add(outcome, wall_ns);
+        if let Some(rule) = self.rule {
+            rule.count(self.recorder.summary(), &self.recorder.extension.summary);
+        }
         // No cause excuses a crash, so its announcement need not wait for the experiments.
         let is_crash = outcome.findings().all(|finding| Symptom::of(finding) == Symptom::Crash);
         if is_crash && let Some((_, line)) = news.first() {

@@ -4,16 +4,18 @@ use std::sync::Arc;
 
 use protosim_cluster::Cluster;
 use protosim_cluster::property_names::TEST;
-use protosim_cluster::suite::{CalmResult, Inventory, Omission, TestProfile};
+use protosim_cluster::suite::{CalmResult, Inventory, Omission, TestProfile, is_seed_of_batch};
 use protosim_engine::engine::Span;
-use protosim_engine::run::{Outcome, Purpose};
+use protosim_engine::run::{Outcome, Purpose, Runs};
 use protosim_harness::cli::interrupt::is_interrupted;
-use protosim_harness::cli::{CliError, Progress, Setup, Slice, print_diagnostic};
+use protosim_harness::cli::{CliError, Progress, Setup, Slice, deadline, print_diagnostic};
 use protosim_harness::search::clock::Stopwatch;
 
 use super::Search;
+use super::batches::Lead;
 use super::stop_rule::{DEFAULT_DURATION, DEFAULT_SEEDS};
 use super::turns::{SearchState, TestSearch, Timed};
+use crate::changes::Changes;
 use crate::history::TestHistory;
 use crate::queue::{Budget, Entry, FIRST_SUITE_RUNS, Priority, TestQueue};
 use crate::{inventory, report};
@@ -50,6 +52,7 @@ impl Search<'_> {
     /// can also run the whole suite without its costly tests.
     pub(super) fn search_single_tests(
         &mut self,
+        cluster: &Arc<Cluster>,
         first_run: &Timed,
         can_reorder: bool,
     ) -> Result<(), CliError> {
@@ -68,20 +71,24 @@ impl Search<'_> {
         let budget = self.budget(inventory_ns);
         self.add(outcome, inventory_ns, &Progress::hidden());
 
-        let mut history = self.rule.map(|_| TestHistory::load(system));
+        let mut history =
+            self.rule.map(|_| TestHistory::load(system, Changes::of_current_directory()));
         let mut entries = self.entries_of_tests(slice, &mut history);
         if slice.index == 1
             && let Some(whole) = whole_suite(self.inventory, inventory_ns, can_reorder)
         {
             entries.push(self.entry(None, whole, &mut history));
         }
-        let mut queue = TestQueue::new(entries, budget);
+        let mut queue =
+            TestQueue::new(entries, budget, can_reorder && cluster.config.load.boots_runner);
+        queue.threads = plan.jobs as u64;
         let has_default_limits = self.rule.is_some_and(|rule| rule.has_default_limits);
         if has_default_limits {
             queue.max_runs = DEFAULT_SEEDS;
             queue.max_lone_runs = FIRST_SUITE_RUNS;
         }
-        let search = TestSearch::new(system, plan, queue, outcome, has_default_limits);
+        let search = TestSearch::new(system, cluster, plan, queue, outcome, has_default_limits);
+        search.state().tolerates_margins = self.recorder.extension.tolerates_margins();
         search.state().failures_left = self.recorder.failures_left;
 
         search.state().may_pause = args.partition.is_none();
@@ -93,6 +100,8 @@ impl Search<'_> {
             print_diagnostic("searching for other failures: press Ctrl-C to stop");
             self.run_tests(&search);
         }
+        self.follow_last_leads(&search);
+        search.postpone_margins();
         self.end_suite(&search.state(), history);
         Ok(())
     }
@@ -115,14 +124,20 @@ impl Search<'_> {
         let mut tests = self.inventory.tests.clone();
         tests.sort();
         let mut entries = Vec::new();
+        let mut pairs = Vec::new();
         for (name, profile) in tests {
             if profile.first_seed / TestProfile::SEEDS % slice.total == slice.index - 1 {
+                let neighbors = self.inventory.neighbors.get(&name).map_or(0, Vec::len);
+                let skipped = self.recorder.setup.plan.seeds.start.saturating_sub(1);
+                let pair = |index| Entry::of_pair(name.clone(), profile.clone(), index, skipped);
+                pairs.extend((0..neighbors).map(pair));
                 entries.push(self.entry(Some(name), profile, history));
             } else if profile.needs_search() {
                 let test = self.recorder.extension.summary.tests.entry(name).or_default();
                 test.omission = Some(Omission::OtherSlice);
             }
         }
+        entries.append(&mut pairs);
         entries
     }
 
@@ -144,13 +159,33 @@ impl Search<'_> {
 
     fn run_tests(&mut self, search: &TestSearch<'_>) {
         let setup = self.recorder.setup;
+        setup.in_time(|| self.run_until(search, setup.plan.is_over, &|| true));
+    }
+
+    /// Repeats the failures of the last batches. That shares the overtime of the experiments.
+    fn follow_last_leads(&mut self, search: &TestSearch<'_>) {
+        let cancellation = &self.recorder.setup.system.cancellation;
+        let overtime = Arc::clone(&self.experiments.overtime);
+        let is_too_late = || overtime.is_over() || is_interrupted();
+        deadline::enforce(cancellation, Runs::Search, &is_too_late, || {
+            self.run_until(search, &is_too_late, &|| overtime.has_time_to_begin());
+        });
+        for lead in &search.state().leads {
+            cancellation.add_suspicion(lead.suspicion());
+        }
+    }
+
+    fn run_until(
+        &mut self,
+        search: &TestSearch<'_>,
+        is_too_late: &(dyn Fn() -> bool + Sync),
+        has_time_for_margin: &(dyn Fn() -> bool + Sync),
+    ) {
         let mut progress = self.recorder.progress();
-        setup.in_time(|| {
-            search.run(&mut |(outcome, wall_ns)| {
-                let failing = self.add(outcome, *wall_ns, &progress);
-                progress.advance(self.recorder.summary().failed);
-                failing
-            });
+        search.run(is_too_late, has_time_for_margin, &mut |(outcome, wall_ns)| {
+            let failing = self.add(outcome, *wall_ns, &progress);
+            progress.advance(self.recorder.summary().failed);
+            failing
         });
     }
 
@@ -159,7 +194,8 @@ impl Search<'_> {
         let summary = &self.recorder.extension.summary;
         flaky.failures.retain(|signature, failures| {
             // Any other failure of the whole suite has no files yet.
-            let is_saved = failures[0].seed.number() >= TestProfile::SEEDS
+            let seed = failures[0].seed;
+            let is_saved = seed.number() >= TestProfile::SEEDS && !is_seed_of_batch(seed)
                 || summary.cause(*signature).is_some();
             is_saved && !summary.is_persistent(self.recorder.summary(), *signature)
         });
@@ -174,6 +210,14 @@ impl Search<'_> {
         self.recorder.context.is_interrupted = is_interrupted();
         self.recorder.is_cross_checked |= state.is_cross_checked;
         self.note_omissions(entries);
+        let summary = &mut self.recorder.extension.summary;
+        summary.unrepeated.extend(state.unrepeated.iter().cloned());
+        summary
+            .probable_margins
+            .extend(state.margins.iter().filter_map(Lead::test).map(str::to_owned));
+        let (searched, total) = state.queue.pairs();
+        summary.pairs.searched += searched as u64;
+        summary.pairs.total += total as u64;
         for outcome in std::mem::take(&mut self.deferred) {
             if self.is_best_example(&outcome) {
                 self.save_failures(&outcome);

@@ -44,7 +44,14 @@ impl StopRule {
         }
     }
 
-    /// Takes the results after each seed. A signature `is_excused` if it does not fail the command.
+    /// Takes the results after each seed, before the experiments on its failures. Those end soon after
+    /// the search, so it must be able to end while they run.
+    pub(super) fn count(&self, runs: &Summary, summary: &TestSummary) {
+        self.has_minimum.store(summary.lists_tests() || runs.seeds >= MIN_SEEDS, Ordering::Relaxed);
+    }
+
+    /// Takes the results again after those experiments. A signature `is_excused` if it does not fail
+    /// the command.
     pub(super) fn update(
         &self,
         runs: &Summary,
@@ -53,10 +60,8 @@ impl StopRule {
     ) {
         // The queue of single tests has its own limits.
         if summary.lists_tests() {
-            self.has_minimum.store(true, Ordering::Relaxed);
             return;
         }
-        self.has_minimum.store(runs.seeds >= MIN_SEEDS, Ordering::Relaxed);
 
         let has_flaky_test = summary.tests.iter().any(|(name, test)| {
             summary.is_flaky(runs, test) && !summary.signatures_of(name).all(&is_excused)
@@ -141,7 +146,7 @@ mod tests {
         for seed in 0..MIN_SEEDS {
             assert!(!rule.is_over(u64::MAX));
             searched.add(Run::new(seed).passes("a"));
-            rule.update(&searched.runs, &searched.summary, |_| false);
+            rule.count(&searched.runs, &searched.summary);
         }
         assert!(rule.is_over(DEFAULT_DURATION.as_ns()));
         assert!(!rule.is_over(0));

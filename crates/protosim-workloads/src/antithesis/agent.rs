@@ -50,7 +50,7 @@ impl Agent for CommandRunner {
         }
     }
 
-    fn on_assertion(&mut self, line: &str) {
+    fn on_assertion(&mut self, _: protosim_kernel::Job, line: &str) {
         self.is_set_up |= line.contains("\"antithesis_setup\"");
     }
 

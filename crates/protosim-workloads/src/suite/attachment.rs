@@ -48,6 +48,8 @@ enum Greeting {
     Unsupported(RunnerVersion),
     /// The plugin has turned off the parallel workers that the user has configured.
     Serialized(RunnerVersion),
+    /// Those workers would run any two tests at the same time.
+    Overlapping,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -79,6 +81,8 @@ pub(super) struct Attachments {
     runners: BTreeMap<String, RunnerState>,
     /// The runner that has said hello last. Runners take turns, so all further reports are its own.
     current: Option<String>,
+    /// Whether a plugin has said that the user's workers would run any two tests at the same time.
+    pub(super) has_overlapping_workers: bool,
     has_any_report: bool,
     is_in_test: bool,
 }
@@ -99,6 +103,10 @@ impl Attachments {
             Ok(Greeting::Unsupported(runner)) => (runner, true),
             Ok(Greeting::Serialized(RunnerVersion { runner, .. })) => {
                 self.runners.entry(runner).or_default().had_workers = true;
+                return true;
+            }
+            Ok(Greeting::Overlapping) => {
+                self.has_overlapping_workers = true;
                 return true;
             }
             Err(_) => return false,

@@ -8,25 +8,28 @@ mod stepping;
 
 use std::any::Any;
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use protosim_cluster::WarningSign;
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
+use protosim_cluster::suite::{Overlap, TestEffort};
 use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Time};
 use protosim_kernel::{Exit, Job, Packet, Stream};
 
 use self::stepping::Mode;
-pub(super) use self::stepping::{Begin, OpenGate, WithoutPlugins};
+pub(super) use self::stepping::{AddNeighbor, Begin, OpenGate, WithoutPlugins};
 use super::attachment::Attachments;
 use super::console;
 use super::contacts::Contacts;
 use super::control::Control;
 use super::failure::{Exposure, violation};
 use super::launch::{Launch, Reporting, Scope};
-use super::plugin::{PluginEvent, RESUME_FILE, Report};
+use super::neighbor::{self, Neighbor};
+use super::own_schedules::OwnSchedules;
+use super::plugin::{PluginEvent, Report, write_resume_file};
 use super::results::{self, Test, TestStatus};
 use super::running::Running;
 use super::witness::Witness;
@@ -64,7 +67,10 @@ pub(super) struct SetVariables(pub(super) Vec<(&'static str, String)>);
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct SuiteRunner {
     has_started: bool,
+    /// All its launches, and those that have yet to start.
+    launches: Arc<[Launch]>,
     waiting: VecDeque<Launch>,
+    neighbor: Option<Neighbor>,
     running: Option<Running>,
     /// The tests of the launches that have exited.
     finished: Vec<Test>,
@@ -91,6 +97,9 @@ pub(super) struct SuiteRunner {
     /// How the [`COMMAND`] of the machine reports its tests.
     reporting: Reporting,
     mode: Mode,
+    own_schedules: Option<OwnSchedules>,
+    /// What the only test of a compiled suite has yielded.
+    efforts: BTreeMap<String, TestEffort>,
     variables: Vec<(&'static str, String)>,
     /// Where the suite waits for a message.
     gate: Option<Gate>,
@@ -105,6 +114,7 @@ impl SuiteRunner {
     pub(super) fn new(launches: &[Launch], reporting: Reporting) -> Self {
         let single = launches.iter().filter(|launch| matches!(launch.scope, Scope::Test(_)));
         Self {
+            launches: launches.into(),
             waiting: launches.iter().cloned().collect(),
             has_process_per_test: single.count() > 1,
             reporting,
@@ -154,6 +164,22 @@ impl SuiteRunner {
             Some(running) => running.current_test(),
             None => self.last_culprit.clone(),
         }
+    }
+
+    /// What the tests with a schedule of their own have cost and have yielded.
+    pub(super) fn efforts(&self) -> BTreeMap<String, TestEffort> {
+        if let Some(inventory) = self.inventory() {
+            return inventory.efforts.clone();
+        }
+        self.own_schedules.as_ref().map_or_else(|| self.efforts.clone(), OwnSchedules::efforts)
+    }
+
+    /// The tests that the user's runner would start at the same time.
+    pub(super) fn overlap(&self) -> Overlap {
+        if self.attachments.has_overlapping_workers {
+            return Overlap::Processes;
+        }
+        self.launches.first().map(|launch| launch.overlap).unwrap_or_default()
     }
 
     fn judge(&mut self, machine: &mut Machine, running: &Running, exited: &Exited) {
@@ -246,13 +272,6 @@ fn rejects_arguments(running: &Running, exited: &Exited) -> bool {
         && exited.last_lines().contains("Usage:")
 }
 
-fn write_resume_file(machine: &mut Machine, tests: &[String]) {
-    let list = serde_json::to_vec(tests).expect("strings are valid JSON");
-    if let Err(error) = machine.kernel.install(RESUME_FILE, Some(&list), 0o644) {
-        machine.emit(Event::Aborted(error.to_string()));
-    }
-}
-
 impl Agent for SuiteRunner {
     fn poll(&mut self, machine: &mut Machine) -> bool {
         for event in self.web_events.drain(..) {
@@ -266,6 +285,9 @@ impl Agent for SuiteRunner {
             let text = format!("The test `{test}` has failed.");
             machine.warning_signs.push(WarningSign::Wrong { subject: test, text });
         }
+        if let Some(neighbor) = &mut self.neighbor {
+            neighbor.answer(machine);
+        }
         if machine.now < START_NS || self.gate.is_some() || !machine.supervisor.is_ready() {
             return false;
         }
@@ -278,8 +300,18 @@ impl Agent for SuiteRunner {
                 reporting: self.reporting,
                 runners: Vec::new(),
                 harness: None,
+                overlap: Overlap::Unknown,
                 scope: Scope::All,
             });
+        }
+        if !self.has_started
+            && let Some(own_schedules) = &mut self.own_schedules
+        {
+            own_schedules.suspend_delays(machine);
+        }
+        if let Some(neighbor) = &mut self.neighbor {
+            neighbor.begin(machine);
+            neighbor.answer(machine);
         }
         self.has_started = true;
         // The plugin goes on in the next step. Otherwise one step could last for the whole suite.
@@ -291,6 +323,7 @@ impl Agent for SuiteRunner {
         let Some(launch) = self.next_launch(machine) else {
             if self.waiting.is_empty() {
                 self.report_violations(machine);
+                machine.supervisor.kill_attached(&mut machine.kernel);
             }
             return false;
         };
@@ -316,6 +349,8 @@ impl Agent for SuiteRunner {
     fn time_test(&self, timer: &Cell<Option<Duration>>) {
         if let Some(inventory) = self.inventory() {
             timer.set(inventory.ready_at());
+        } else if let Some(batch) = self.own_schedules.as_ref().filter(|own| own.is_batch()) {
+            timer.set(batch.busy_since());
         }
     }
 
@@ -358,11 +393,17 @@ impl Agent for SuiteRunner {
         if let Some(open) = message.downcast_ref() {
             self.open_gate(machine, *open);
         }
+        if let Some(AddNeighbor(test)) = message.downcast_ref() {
+            self.add_neighbor(machine, test);
+        }
         if message.is::<WithoutPlugins>() {
             self.forgo_plugins();
         }
         if let Some(SetVariables(variables)) = message.downcast_ref() {
             self.variables.clone_from(variables);
+        }
+        if let Some(own_schedules) = message.downcast_ref::<OwnSchedules>() {
+            self.own_schedules = Some(own_schedules.clone());
         }
         if let Some(begin) = message.downcast_ref() {
             self.begin(machine, begin);
@@ -409,7 +450,10 @@ impl Agent for SuiteRunner {
         false
     }
 
-    fn on_assertion(&mut self, line: &str) {
+    fn on_assertion(&mut self, job: Job, line: &str) {
+        if self.neighbor.as_mut().is_some_and(|neighbor| neighbor.read(job, line)) {
+            return;
+        }
         let Some(running) = &mut self.running else { return };
         let Some(report) = Report::parse(line) else {
             if !self.attachments.read_greeting(line) {
@@ -432,9 +476,18 @@ impl Agent for SuiteRunner {
     }
 
     fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
+        if let Some(neighbor) =
+            self.neighbor.as_mut().filter(|_| exited.purpose == neighbor::PURPOSE)
+        {
+            return neighbor.note_exit();
+        }
         let Some(mut running) = self.running.take() else { return };
         self.witness.note_time(machine);
         self.last_culprit = running.current_test();
+        if let Mode::Single(test) = &self.mode {
+            let switch_sites = machine.kernel.take_switch_sites();
+            self.efforts.insert(test.clone(), TestEffort { switch_sites, ..TestEffort::default() });
+        }
         if let Some(test) = running.only_test() {
             self.witness.note_exit(test);
         }
@@ -447,13 +500,16 @@ impl Agent for SuiteRunner {
             Scope::Ordered(ref order) if rejects_arguments(&running, exited) => {
                 self.queue_tests(machine, &running.launch, &order.tests);
             }
+            Scope::Pair(ref selected, _) if rejects_arguments(&running, exited) => {
+                self.queue_tests(machine, &running.launch, std::slice::from_ref(selected));
+            }
             // A runner may fail if it has had to skip all its tests.
             Scope::All if running.has_skipped && running.tests_begun == 0 => {
                 if self.inventory().is_some() {
                     self.keep_results(&running);
                 }
             }
-            Scope::All | Scope::Test(_) | Scope::Ordered(_) => {
+            Scope::All | Scope::Test(_) | Scope::Pair(..) | Scope::Ordered(_) => {
                 self.judge(machine, &running, exited);
             }
         }

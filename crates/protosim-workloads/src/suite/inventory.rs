@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use protosim_cluster::machine::{Machine, coarse_time};
-use protosim_cluster::suite::{CalmResult, TestProfile, Variation};
+use protosim_cluster::suite::{CalmResult, Overlap, TestEffort, TestProfile, Variation};
 use protosim_engine::engine::Span;
 use protosim_kernel::Totals;
 
@@ -58,6 +58,9 @@ struct Begun {
 pub(super) struct Inventory {
     /// The simulated time after which a test is stopped.
     pub(super) within: Span,
+    overlap: Overlap,
+    /// The resources of each test, if its runner would overlap it with others.
+    pub(super) efforts: BTreeMap<String, TestEffort>,
     begun: BTreeMap<String, Begun>,
     profiles: BTreeMap<String, TestProfile>,
     /// How often the wall clock was read during each test, also by its runner.
@@ -76,8 +79,10 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    pub(super) fn new(within: Span, without: BTreeSet<String>) -> Self {
+    pub(super) fn new(within: Span, without: BTreeSet<String>, overlap: Overlap) -> Self {
         Self {
+            overlap,
+            efforts: BTreeMap::new(),
             within,
             begun: BTreeMap::new(),
             profiles: BTreeMap::new(),
@@ -117,6 +122,9 @@ impl Inventory {
         harness: Option<Harness>,
         file: Option<String>,
     ) {
+        if self.overlap != Overlap::Unknown {
+            machine.kernel.record_shared_resources(self.overlap == Overlap::Threads);
+        }
         self.begun.insert(
             test,
             Begun { before: Reading::of(machine, harness), harness, file, ready_at: None },
@@ -148,6 +156,8 @@ impl Inventory {
         let Begun { before, harness, file, ready_at } = self.begun.remove(test)?;
         self.excluded.insert(test.to_owned());
         let position = self.excluded_at_start + self.profiles.len() as u64;
+        let resources = machine.kernel.take_shared_resources();
+        self.efforts.insert(test.to_owned(), TestEffort { resources, ..TestEffort::default() });
         let after = Reading::of(machine, harness);
         let threads = after.totals.threads - before.totals.threads;
         let has_processes = after.totals.processes > before.totals.processes;
@@ -210,6 +220,7 @@ impl Inventory {
         let mut profiles = self.profiles.clone();
         let of_runner = self.clock_reads_of_runner();
         for (test, profile) in &mut profiles {
+            profile.reads_date = self.clock_reads[test] > of_runner;
             // A tick matters between two readings. A concurrent test gets other phases anyway.
             if self.clock_reads[test] >= of_runner + 2 && !profile.is_concurrent() {
                 profile.uses.insert(Variation::Clock);

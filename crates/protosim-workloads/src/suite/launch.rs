@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protosim_cluster::config::{Program, Secrets};
 use protosim_cluster::scenario::Order;
-use protosim_cluster::suite::RunnerVersion;
+use protosim_cluster::suite::{Overlap, RunnerVersion};
 use serde::{Deserialize, Serialize};
 
 use super::harness::{Harness, UNSTABLE_OPTIONS};
@@ -36,6 +36,8 @@ pub struct Launch {
     pub runners: Vec<RunnerVersion>,
     /// How to list them and start one alone, if that is known.
     pub harness: Option<Harness>,
+    /// The tests that its runner would start at the same time.
+    pub overlap: Overlap,
     /// Which of them it runs.
     pub scope: Scope,
 }
@@ -47,6 +49,8 @@ pub enum Scope {
     All,
     /// The one with this name. Without a harness, the whole command is that test.
     Test(String),
+    /// These two, on threads of one process.
+    Pair(String, String),
     /// Those that its harness runs in this order.
     Ordered(Order),
     /// None: it only prints their names.
@@ -82,6 +86,13 @@ impl Launch {
         Some(self.with_scope(Scope::Ordered(share)))
     }
 
+    /// The name by which its runner knows a test. `None` if the test belongs to another launch.
+    pub(super) fn own_name(&self, test: &str, secrets: &Secrets) -> Option<String> {
+        let name = secrets.expand_name(test.strip_prefix(&self.prefix)?);
+        let is_other_test = matches!(&self.scope, Scope::Test(only) if *only != name);
+        (!is_other_test).then_some(name)
+    }
+
     /// The command for its scope.
     pub(super) fn scoped_program(&self) -> Arc<Program> {
         let mut program = Arc::clone(&self.program);
@@ -95,6 +106,11 @@ impl Launch {
                 if harness == Harness::Libtest && order.shuffle.is_some() {
                     command.environment.push((UNSTABLE_OPTIONS.to_owned(), "1".to_owned()));
                 }
+            }
+            Scope::Pair(first, second) => {
+                let arguments = &mut Arc::make_mut(&mut program).command.arguments;
+                harness.select(arguments, first);
+                arguments.extend([second.clone(), "--test-threads=2".to_owned()]);
             }
             Scope::Test(test) => {
                 harness.select(&mut Arc::make_mut(&mut program).command.arguments, test);

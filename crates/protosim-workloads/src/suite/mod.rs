@@ -11,7 +11,8 @@
 //! `protosim test` also runs single tests: a plugin asks before each one, and a compiled `harness`
 //! starts it alone. The `inventory` notes what each test uses, and `native` has the commands with
 //! which a user runs some of them. The `declared_names` of a project are never hidden as secrets.
-//! `attachment` notices a plugin that has failed to attach.
+//! `own_schedules` gives each test of a batch its own delays, and a `neighbor` runs beside a single
+//! test. `attachment` notices a plugin that has failed to attach.
 //!
 //! The calm run shows which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
@@ -38,6 +39,8 @@ mod junit;
 mod launch;
 mod limitation;
 mod native;
+mod neighbor;
+mod own_schedules;
 mod plugin;
 pub mod pytest;
 mod real_run;

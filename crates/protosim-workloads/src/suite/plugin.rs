@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use protosim_cluster::machine::{Event, Machine};
 use protosim_cluster::suite::Variation;
 use serde::Deserialize;
 
@@ -12,6 +13,13 @@ use super::results::TestStatus;
 /// The file whose creation lets the tests begin. It has a JSON list of those to run, which is empty
 /// for all.
 pub const RESUME_FILE: &str = "/run/protosim/resume";
+
+pub(super) fn write_resume_file(machine: &mut Machine, tests: &[String]) {
+    let list = serde_json::to_vec(tests).expect("strings are valid JSON");
+    if let Err(error) = machine.kernel.install(RESUME_FILE, Some(&list), 0o644) {
+        machine.emit(Event::Aborted(error.to_string()));
+    }
+}
 
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Report {

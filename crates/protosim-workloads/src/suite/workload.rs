@@ -3,7 +3,7 @@
 //! Each client machine starts the suite by itself. The simulation calls `drain` and then `verify`
 //! after the faults, and `judge` at the end. Caveats are added with `waive`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protosim_cluster::calm_run::Tests;
@@ -12,7 +12,7 @@ use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::{Agent, ClientSettings, NodeCommand};
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_cluster::scenario::Scenario;
-use protosim_cluster::suite::{TestCounts, UnattachedPlugin};
+use protosim_cluster::suite::{DIRECTED, Overlap, TestCounts, UnattachedPlugin};
 use protosim_cluster::workload::{Coordinator, Due, Gate, Judgement, Workload};
 use protosim_cluster::{Cluster, Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
@@ -24,12 +24,13 @@ use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
 
 use super::client::{
-    Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner, WithoutPlugins,
+    AddNeighbor, Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner, WithoutPlugins,
 };
 use super::failure::Exposure;
 use super::injection::Injector;
 use super::launch::{Launch, Reporting};
 use super::limitation;
+use super::own_schedules::OwnSchedules;
 use super::results::{Test, TestStatus};
 use super::targeting::{Selection, Targeting};
 
@@ -108,6 +109,12 @@ impl Workload for Suite {
         }
     }
 
+    fn add_neighbor(&self, world: &mut World, test: &str) {
+        for client in self.config.clients_of(NAME).iter() {
+            world.command(client, NodeCommand::Message(Arc::new(AddNeighbor(test.to_owned()))));
+        }
+    }
+
     fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {
         if let Some(targeting) = &self.targeting {
             targeting.aim(cluster, scenario);
@@ -177,9 +184,16 @@ impl Workload for Suite {
         if !variables.is_empty() {
             messages.push(NodeCommand::Message(Arc::new(SetVariables(variables))));
         }
+        if load.boots_runner
+            && let Some(own_schedules) = OwnSchedules::of(scenario)
+        {
+            messages.push(NodeCommand::Message(Arc::new(own_schedules)));
+        }
         messages.extend(resume);
         Box::new(SuiteRun {
             test: scenario.cluster.test.clone(),
+            batch: scenario.cluster.batch.clone().unwrap_or_default(),
+            is_directed: scenario.cluster.search_name() == DIRECTED,
             config: Arc::clone(&self.config),
             clients,
             injectors: clients.iter().map(Injector::new).collect(),
@@ -206,6 +220,9 @@ struct SuiteRun {
     messages: Vec<NodeCommand>,
     /// The only test that runs.
     test: Option<String>,
+    /// The tests that get a schedule of their own among others.
+    batch: BTreeSet<String>,
+    is_directed: bool,
 }
 
 fn runners(clients: NodeSet, world: &World) -> impl Iterator<Item = &SuiteRunner> {
@@ -235,6 +252,22 @@ fn counts(tests: &[Test]) -> BTreeMap<String, TestCounts> {
 }
 
 impl SuiteRun {
+    /// Counts the run for each test that has had a schedule of its own.
+    fn count_schedules(&self, tests: &mut BTreeMap<String, TestCounts>) {
+        // The results may name only the subtests of the selected test.
+        if let Some(test) = &self.test
+            && !tests.is_empty()
+        {
+            tests.entry(test.clone()).or_default();
+        }
+        for (name, counts) in tests {
+            if self.test.as_ref() == Some(name) || self.batch.contains(name) {
+                counts.schedules = 1;
+                counts.directed = self.is_directed.into();
+            }
+        }
+    }
+
     /// Adds what the machine of a test command has seen of the failures in the `judgement`.
     fn add_evidence(&self, world: &World, judgement: &mut Judgement) {
         // With servers, a crash may be theirs, and a packet has somewhere to go.
@@ -321,12 +354,17 @@ impl Coordinator for SuiteRun {
         let mut tests = Vec::new();
         for runner in runners(self.clients, simulation.world()) {
             tests.extend(runner.tests(simulation.has_violation()));
+            judgement.efforts.extend(runner.efforts());
             let unattached = runner.attachments.failed().into_iter().map(UnattachedPlugin::Tests);
             judgement.unattached_plugins.extend(unattached);
-            let not_varied = &mut judgement.reservations.not_varied;
-            not_varied.extend(runner.attachments.serialized().map(without_workers));
-            if runner.has_process_per_test {
-                not_varied.insert(without_workers("the test runner"));
+            judgement.overlap = Some(runner.overlap());
+            // Otherwise the tests that could clash get runs together.
+            if runner.overlap() == Overlap::Unknown {
+                let not_varied = &mut judgement.reservations.not_varied;
+                not_varied.extend(runner.attachments.serialized().map(without_workers));
+                if runner.has_process_per_test {
+                    not_varied.insert(without_workers("the test runner"));
+                }
             }
             // A single test may skip itself under some schedules.
             if self.test.is_none()
@@ -345,11 +383,7 @@ impl Coordinator for SuiteRun {
                 judgement.tests.entry(test).or_default().profile = Some(profile);
             }
         }
-        if let Some(test) = &self.test
-            && !judgement.tests.is_empty()
-        {
-            judgement.tests.entry(test.clone()).or_default().schedules = 1;
-        }
+        self.count_schedules(&mut judgement.tests);
         for test in &tests {
             if test.status == TestStatus::Skipped {
                 judgement.skipped_tests.push(test.name.clone());

@@ -33,9 +33,9 @@ impl Node {
                 packet.to = to;
                 return Some(packet);
             }
-            kernel::Event::Line { stream: Stream::Assertions, text, .. } => {
+            kernel::Event::Line { stream: Stream::Assertions, text, job } => {
                 for agent in agents {
-                    agent.on_assertion(&text);
+                    agent.on_assertion(job, &text);
                 }
                 let config = &machine.supervisor.config;
                 if let Some(event) = assertions::read(&config.name, &text) {

@@ -115,6 +115,13 @@ impl Jvm {
         })
     }
 
+    pub(super) fn start_over(&mut self) {
+        // The next turn under a schedule then wakes the classes that rest.
+        self.rest_ends = 0;
+        self.hold_budget = Budget::default();
+        self.streaks.clear();
+    }
+
     /// Prepares the hooks before the caller runs. The JVM starts several threads between generating
     /// its interpreter and calling `main`, so those are the times to try installing them.
     fn arm(&mut self, call: &mut Call<'_>, has_new_thread: bool) {
@@ -227,7 +234,7 @@ impl Jvm {
 /// How long the caller is held before its first bytecode of the user.
 fn late_start(call: &Call<'_>) -> Option<Nanos> {
     let seed = call.kernel.seed;
-    let thread = [call.tid.into()];
+    let thread = [call.kernel.scheduler.baseline.key(call.tid)];
     let is_late = seed.below(LATE_STARTS_ONE_IN, "late starts", &[]) == 0
         && seed.below(2, "late start", &thread) == 0;
     is_late.then(|| seed.pick(&HOLDS, "length of late start", &thread))

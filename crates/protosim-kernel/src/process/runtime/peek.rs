@@ -9,7 +9,7 @@ use crate::call::Call;
 /// Longer C strings are truncated.
 const STRING_MAX: u64 = 512;
 
-pub(super) fn bytes(call: &mut Call<'_>, address: u64, length: u64) -> Option<Vec<u8>> {
+pub(in crate::process) fn bytes(call: &mut Call<'_>, address: u64, length: u64) -> Option<Vec<u8>> {
     call.kernel.tasks.memory(call.space).check_readable(address, length).ok()?;
     let mut bytes = vec![0; length as usize];
     if length > 0 {
@@ -34,7 +34,7 @@ pub(super) fn words(call: &mut Call<'_>, address: u64, count: u64) -> Option<Vec
     Some(bytes.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect())
 }
 
-pub(super) fn c_string(call: &mut Call<'_>, address: u64) -> Option<String> {
+pub(in crate::process) fn c_string(call: &mut Call<'_>, address: u64) -> Option<String> {
     // The next page may be unmapped, so it is read only if the string continues there.
     let mut text = bytes(call, address, STRING_MAX.min(PAGE - address % PAGE))?;
     if !text.contains(&0) {

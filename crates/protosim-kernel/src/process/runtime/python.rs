@@ -121,6 +121,11 @@ impl Python {
         })
     }
 
+    pub(super) fn start_over(&mut self) {
+        self.draws = 0;
+        self.preempted.clear();
+    }
+
     /// Where the caller stops next, if another thread could take over.
     fn tripwire(&mut self, call: &mut Call<'_>) -> Option<Tripwire> {
         // A thread that waits for the GIL has a short timeout.

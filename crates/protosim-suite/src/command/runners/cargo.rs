@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::env::consts::ARCH;
 use std::process::{Command, Stdio};
 
+use protosim_cluster::suite::Overlap;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_harness::cli::print_diagnostic;
@@ -13,12 +14,13 @@ use protosim_workloads::suite::{Harness, NativeRunner, Reporting};
 
 use super::{Runner, starts};
 use crate::command::build;
+use crate::command::parallelism::has_one_worker;
 use crate::command::plan::{Plan, file_name};
 use crate::command::recorder::Recorder;
 
 pub(super) const RUNNER: Runner = Runner { recognizes: |words| starts(words, &["cargo"]), plan };
 
-fn plan(words: &[String], _: &HostEnvironment) -> Result<Plan, Diagnostic> {
+fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let subcommand = words[1..].iter().find(|word| !word.starts_with(['-', '+']));
     if !subcommand.is_some_and(|word| word == "test" || word == "t") {
         return Err(Diagnostic::new("this Cargo subcommand is not supported").hint(
@@ -48,7 +50,15 @@ fn plan(words: &[String], _: &HostEnvironment) -> Result<Plan, Diagnostic> {
             Some(if *count == 1 { target.to_owned() } else { format!("{target}#{count}") });
         process.harness = Some(Harness::Libtest);
     }
-    Ok(Plan::new(processes, Reporting::Output).with_native(NativeRunner::Cargo(words.to_vec())))
+    // Cargo's configuration can set that variable too.
+    let asks_for_one = |variables: &BTreeMap<String, String>| {
+        variables.get("RUST_TEST_THREADS").is_some_and(|count| count == "1")
+    };
+    let is_serial = has_one_worker(words, &["--test-threads"])
+        || asks_for_one(&host.variables)
+        || processes.iter().any(|process| asks_for_one(&process.variables));
+    let plan = Plan::new(processes, Reporting::Output).with_overlap(Overlap::Threads, is_serial);
+    Ok(plan.with_native(NativeRunner::Cargo(words.to_vec())))
 }
 
 /// A command of Cargo that starts its executables through the [`Recorder`].

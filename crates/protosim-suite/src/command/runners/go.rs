@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{fs, io};
 
+use protosim_cluster::suite::Overlap;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::process::identity_of_text;
@@ -13,6 +14,7 @@ use tempfile::TempDir;
 use super::{Runner, starts};
 use crate::command::build::{BuildDirectory, cache_error, output_option_error};
 use crate::command::mirror::copy_if_changed;
+use crate::command::parallelism::has_one_worker;
 use crate::command::plan::{Plan, Process, file_name};
 use crate::command::recorder::Recorder;
 
@@ -66,7 +68,10 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     }
     let can_reorder = processes.iter().all(|process| process.harness.is_some());
     let native = can_reorder.then(|| NativeRunner::Go(words.to_vec()));
-    Ok(Plan { native, ..Plan::new(processes, Reporting::Output) })
+    let defaults = host.variables.get("GOFLAGS").map_or("", String::as_str).split_whitespace();
+    let options = Vec::from_iter(defaults.map(str::to_owned).chain(words.iter().cloned()));
+    let plan = Plan { native, ..Plan::new(processes, Reporting::Output) };
+    Ok(plan.with_overlap(Overlap::Files, has_one_worker(&options, &["-p", "--p"])))
 }
 
 /// In a filter such as `A/b|C`, the subtests to run differ between the tests.

@@ -1,15 +1,18 @@
 //! `cargo nextest run`: nextest builds and lists the tests, and each gets a simulated process.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
+use protosim_cluster::suite::Overlap;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_workloads::suite::{Harness, Reporting};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Runner, cargo, starts};
+use super::{Runner, cargo, mentions, starts};
 use crate::command::build::{self, Built};
+use crate::command::parallelism::{has_one_worker, is_configured};
 use crate::command::plan::{Plan, Process};
 use crate::command::recorder::ALSO_RUN;
 
@@ -41,7 +44,7 @@ fn position(words: &[String]) -> Option<usize> {
     words.windows(2).position(|pair| pair[0] == "nextest" && matches!(&*pair[1], "run" | "r"))
 }
 
-fn plan(words: &[String], _: &HostEnvironment) -> Result<Plan, Diagnostic> {
+fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let mut cargo = cargo::recording(&list_command(words));
     cargo.env(ALSO_RUN, "1");
     let built = build::record(cargo)?;
@@ -72,7 +75,21 @@ fn plan(words: &[String], _: &HostEnvironment) -> Result<Plan, Diagnostic> {
             processes.push(process);
         }
     }
-    Ok(Plan::new(Built { processes, output: String::new() }.tests()?, Reporting::Output))
+    let plan = Plan::new(Built { processes, output: String::new() }.tests()?, Reporting::Output);
+    Ok(plan.with_overlap(Overlap::Processes, is_serial(words, host)))
+}
+
+/// Whether nextest keeps at least some tests from running at the same time.
+fn is_serial(words: &[String], host: &HostEnvironment) -> bool {
+    const SETTINGS: [&str; 3] = ["test-group", "test-threads", "threads-required"];
+
+    let has_settings = |directory: &Path| {
+        is_configured(&directory.join(".config").to_string_lossy(), &["nextest.toml"], &SETTINGS)
+    };
+    has_one_worker(words, &["-j", "--jobs", "--test-threads"])
+        || mentions(words, &["--no-capture", "--nocapture", "--config-file"])
+        || host.variables.get("NEXTEST_TEST_THREADS").is_some_and(|count| count == "1")
+        || Path::new(&host.directory).ancestors().any(has_settings)
 }
 
 fn list_command(words: &[String]) -> Vec<String> {

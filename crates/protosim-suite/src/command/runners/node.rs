@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use protosim_cluster::suite::RunnerVersion;
+use protosim_cluster::suite::{Overlap, RunnerVersion};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_harness::cli::print_diagnostic;
@@ -13,6 +13,7 @@ use protosim_workloads::suite::{NativeRunner, Reporting};
 use serde_json::Value;
 
 use super::{Runner, mentions};
+use crate::command::parallelism::{has_one_worker, is_configured};
 use crate::command::plan::{GUEST_DIRECTORY, Plan, Process};
 
 pub(super) const RUNNER: Runner = Runner { recognizes, plan };
@@ -107,8 +108,41 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
         process.variables.insert("PROTOSIM_NODE_LINTERS".to_owned(), linters.join(" "));
     }
     let native = with_filter(&commands).map_or(NativeRunner::Unfiltered, NativeRunner::Node);
-    let plan = Plan::new(vec![process], Reporting::Plugin);
+    let is_serial = is_serial(&commands, &process.runners, &host.directory);
+    let plan = Plan::new(vec![process], Reporting::Plugin).with_overlap(Overlap::Files, is_serial);
     Ok(plan.with_plugin(protosim_plugins::NODE).with_native(native))
+}
+
+/// Whether the test files of these `commands` may run one after the other.
+fn is_serial(commands: &[Vec<String>], runners: &[RunnerVersion], directory: &str) -> bool {
+    const WORKER_OPTIONS: [&str; 5] =
+        ["--test-concurrency", "--concurrency", "--maxWorkers", "--max-workers", "-w"];
+    const CONFIGURATIONS: [&str; 4] = ["package.json", "jest.config", "vite.config", "vitest."];
+    // A global setup would run twice, once for each of two tests.
+    const SETTINGS: [&str; 9] = [
+        "runInBand",
+        "maxWorkers",
+        "maxThreads",
+        "maxForks",
+        "singleThread",
+        "singleFork",
+        "ileParallelism",
+        "file-parallelism",
+        "globalSetup",
+    ];
+
+    // The tests of two runners never overlap, and Mocha has no workers by default.
+    let [only] = runners else { return true };
+    let words = &commands.concat();
+    // The second process would repeat the other work of a script, such as a cleanup.
+    let has_other_work = commands.len() > 2 || mentions(words, &["&&", "||", ";", "|"]);
+    only.runner == "Mocha"
+        || has_other_work
+        || words.iter().any(|word| word.starts_with("--config"))
+        || has_one_worker(words, &WORKER_OPTIONS)
+        || mentions(words, &["-c", "-i", "--detectOpenHandles", "--test-isolation=none"])
+        || words.iter().any(|word| SETTINGS.iter().any(|setting| word.contains(setting)))
+        || is_configured(directory, &CONFIGURATIONS, &SETTINGS)
 }
 
 /// The first of the `commands` with the option that selects tests, if that would reach the runner.

@@ -7,16 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protosim_cluster::config::Secrets;
-use protosim_cluster::machine::{Exited, Machine, Purpose};
+use protosim_cluster::machine::{Event, Exited, Machine, Purpose};
 use protosim_cluster::scenario::{InventoryPlan, Order};
-use protosim_cluster::suite::{CalmResult, TestProfile};
+use protosim_cluster::suite::{CalmResult, Overlap, TestProfile};
 use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Span};
 
-use super::{SuiteRunner, write_resume_file};
+use super::SuiteRunner;
 use crate::suite::inventory::Inventory;
 use crate::suite::launch::{Launch, Reporting, Scope};
-use crate::suite::plugin::{PluginEvent, Report};
+use crate::suite::neighbor::Neighbor;
+use crate::suite::plugin::{PluginEvent, Report, write_resume_file};
 use crate::suite::results::{Results, Test, TestStatus};
 use crate::suite::running::Running;
 use crate::suite::{failure, native};
@@ -26,6 +27,10 @@ use crate::suite::{failure, native};
 pub(in crate::suite) struct OpenGate {
     pub(in crate::suite) is_selected: bool,
 }
+
+/// The message that gets this test ready too, beside the selected one.
+#[derive(Debug)]
+pub(in crate::suite) struct AddNeighbor(pub(in crate::suite) String);
 
 /// The message that makes a new boot stop before the suite starts, because no plugin has attached
 /// in the first boot. All tests would otherwise run during the boot, where nothing varies.
@@ -64,9 +69,10 @@ pub(super) enum Mode {
 }
 
 /// What a plugin is told.
-#[derive(Clone, Copy)]
 enum Answer {
     Run,
+    /// The same, in a line that belongs to the test's own schedule.
+    Line(String),
     Skip,
     Order,
 }
@@ -88,6 +94,9 @@ impl SuiteRunner {
     }
 
     pub(in crate::suite) fn gate(&self) -> Option<Gate> {
+        if self.neighbor.as_ref().is_some_and(Neighbor::is_starting) {
+            return None;
+        }
         let has_ended = self.running.is_none() && self.waiting.is_empty();
         if has_ended { Some(Gate::End) } else { self.gate.clone() }
     }
@@ -141,19 +150,40 @@ impl SuiteRunner {
         self.answer(machine, if is_selected { Answer::Run } else { Answer::Skip });
     }
 
-    pub(super) fn begin(&mut self, machine: &Machine, begin: &Begin) {
+    pub(super) fn add_neighbor(&mut self, machine: &mut Machine, test: &str) {
+        let secrets = &machine.supervisor.config.secrets;
+        let found =
+            self.launches.iter().find_map(|launch| Some((launch, launch.own_name(test, secrets)?)));
+        let Some((launch, name)) = found else {
+            return machine
+                .emit(Event::Aborted(format!("the command does not run a test `{test}`")));
+        };
+        if let Some(selected) = self.waiting.front_mut()
+            && selected.overlap == Overlap::Threads
+            && let Scope::Test(own) = &selected.scope
+        {
+            selected.scope = Scope::Pair(own.clone(), name);
+        } else {
+            self.neighbor = Some(Neighbor::prepare(machine, launch, name));
+        }
+    }
+
+    pub(super) fn begin(&mut self, machine: &mut Machine, begin: &Begin) {
         self.gate = None;
         self.has_started = false;
         self.progress_ns = machine.now;
         let is_opaque = self.waiting.iter().any(|launch| launch.reporting == Reporting::Unknown);
         self.mode = match (begin, std::mem::take(&mut self.mode)) {
             _ if is_opaque => Mode::Whole,
-            (_, Mode::Selected(test)) => Mode::Single(test),
+            (_, Mode::Selected(test)) => {
+                machine.kernel.take_switch_sites();
+                Mode::Single(test)
+            }
             (Begin::Run, _) => Mode::Whole,
             (Begin::Ordered(order), _) => self.reorder(order, &machine.supervisor.config.secrets),
             (Begin::Inventory(InventoryPlan { without }, within), _) => {
                 self.has_run_tests |= !without.is_empty();
-                Mode::Inventory(Box::new(Inventory::new(*within, without.clone())))
+                Mode::Inventory(Box::new(Inventory::new(*within, without.clone(), self.overlap())))
             }
         };
     }
@@ -183,6 +213,18 @@ impl SuiteRunner {
                 self.witness.note_progress(machine);
             }
             let mut answer = Answer::Run;
+            if let Some(own_schedules) = &mut self.own_schedules {
+                match report.event {
+                    PluginEvent::Collected => {}
+                    PluginEvent::Started => own_schedules.start(machine, &test),
+                    PluginEvent::Ready => {
+                        answer = Answer::Line(own_schedules.begin(machine, &test));
+                    }
+                    PluginEvent::Passed | PluginEvent::Skipped | PluginEvent::Failed => {
+                        own_schedules.end(machine, &test);
+                    }
+                }
+            }
             match (&mut self.mode, report.event) {
                 (Mode::Seeking, PluginEvent::Started) => self.gate = Some(Gate::Before(test)),
                 (Mode::Seeking, PluginEvent::Collected) => self.gate = Some(Gate::Start),
@@ -243,6 +285,7 @@ impl SuiteRunner {
                 let random = Seed::new(self.seed).derive("answer", running.tests_begun).number();
                 format!("run {}\n", random >> 32)
             }
+            Answer::Line(line) => line,
             Answer::Skip => {
                 running.has_skipped = true;
                 running.reported.forget(&report.test);
@@ -288,7 +331,7 @@ impl SuiteRunner {
         match running.launch.scope {
             Scope::Recheck => self.acquit(&running.tests()),
             Scope::Listing => self.queue_tests(machine, &running.launch, &[]),
-            Scope::All | Scope::Test(_) | Scope::Ordered(_) => {
+            Scope::All | Scope::Test(_) | Scope::Pair(..) | Scope::Ordered(_) => {
                 self.keep_results(&running);
                 self.has_run_tests = true;
                 for name in self.inventory().map(Inventory::unfinished).unwrap_or_default() {

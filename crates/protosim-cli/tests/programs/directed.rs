@@ -1,0 +1,68 @@
+//! The first schedules of a test aim at the usual mistakes, and so need no luck.
+
+use crate::support::{Output, Project, exit};
+
+fn search(file: &str, source: &str, seeds: &str, command: &str) -> Output {
+    let project = Project::empty("project");
+    project.write(file, source);
+    project.run(&format!("test --jobs 1 --shrink-limit 5m --seeds {seeds} -- {command}"))
+}
+
+#[test]
+fn first_schedule_finds_a_hopeful_sleep_and_an_unlucky_draw() {
+    let source = "import random, threading, time, unittest
+
+class T(unittest.TestCase):
+    def start_worker(self):
+        is_ready = threading.Event()
+        threading.Thread(target=lambda: (time.sleep(0.001), is_ready.set())).start()
+        return is_ready
+
+    def test_hopes(self):
+        is_ready = self.start_worker()
+        time.sleep(0.1)
+        self.assertTrue(is_ready.is_set())
+
+    def test_waits(self):
+        self.assertTrue(self.start_worker().wait())
+
+    def test_draws(self):
+        self.assertGreater(random.randrange(1000), 0)
+";
+    search("test_a.py", source, "1..2", "python3 -m unittest")
+        .has(
+            exit::OK,
+            &[
+                "with 2 warnings",
+                "margin         test_a.T.test_hopes fails if a thread pauses for",
+                "test_a.T.test_draws fails if its random draw number 1 is at the bottom of its range",
+            ],
+        )
+        .lacks("test_waits fails");
+}
+
+/// The package `net` brings C code along, which once hid the lines of Go's code.
+#[test_kind::needs(go)]
+fn send_is_held_until_a_deadline_has_closed_its_channel() {
+    let source = r#"package a
+        import (_ "net"; "sync/atomic"; "testing"; "time")
+        func TestReply(t *testing.T) {
+            var isOver int32
+            replies, done := make(chan int, 1), make(chan bool)
+            go func() {
+                if atomic.LoadInt32(&isOver) == 0 {
+                    replies <- 1
+                }
+                done <- true
+            }()
+            time.AfterFunc(80*time.Millisecond, func() {
+                atomic.StoreInt32(&isOver, 1)
+                close(replies)
+                done <- true
+            })
+            <-done
+            <-done
+        }"#;
+    search("a_test.go", source, "0..27", "go test a_test.go")
+        .has(exit::SAFETY, &["TestReply crashes", "send on closed channel"]);
+}

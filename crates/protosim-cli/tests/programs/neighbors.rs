@@ -1,0 +1,47 @@
+//! Tests that use the same thing run side by side, if their own runner would overlap them.
+
+use crate::support::{Output, Project, exit};
+
+fn search(project: &Project, command: &str) -> Output {
+    let options = "--jobs 1 --shrink-limit 5m --max-failures 1 --seeds 0..100";
+    project.run(&format!("test {options} -- {command}"))
+}
+
+#[test]
+fn tests_of_rust_clash_over_a_variable_unless_they_have_one_thread() {
+    let project = Project::empty("project");
+    project.write("Cargo.toml", "package = { name = 'a', edition = '2021' }\n[workspace]");
+    project.write(
+        "src/lib.rs",
+        r#"fn check(value: &str) {
+            std::env::set_var("FOLDER", value);
+            assert_eq!(std::env::var("FOLDER").unwrap(), value);
+        }
+        #[test] fn first() { check("a") }
+        #[test] fn second() { check("b") }"#,
+    );
+    search(&project, "cargo test --offline --lib").has(
+        exit::SAFETY,
+        &["in parallel    1 of 1 pair", "in parallel with", "which also uses the variable FOLDER"],
+    );
+    search(&project, "cargo test --offline --lib -- --test-threads 1")
+        .exits(exit::OK)
+        .lacks("in parallel");
+}
+
+#[test_kind::needs(node)]
+fn files_of_node_clash_over_a_file() {
+    let project = Project::empty("project");
+    for name in ["a", "b"] {
+        let source = format!(
+            "const fs = require('node:fs');
+            require('node:test')('saves', async () => {{
+                fs.writeFileSync('notes', '{name}');
+                await new Promise((done) => setTimeout(done, 20));
+                require('node:assert').equal(fs.readFileSync('notes', 'utf8'), '{name}');
+            }});"
+        );
+        project.write(&format!("{name}.test.js"), source);
+    }
+    search(&project, "node --test").has(exit::SAFETY, &["in parallel with", "/notes"]);
+}
