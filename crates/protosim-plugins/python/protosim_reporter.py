@@ -9,6 +9,7 @@ import traceback
 from contextlib import contextmanager
 
 # Tests may patch these modules.
+from collections import deque
 from itertools import count
 from json import dumps, loads
 from os import O_RDONLY, O_RDWR, close, environ, fstat, getpid, read, write
@@ -39,9 +40,9 @@ original_getstate = random.Random.getstate
 # The generator behind the functions of the module, and whether the project has chosen its state.
 SHARED = random.random.__self__
 is_seeded_by_project = False
-# The latest state that was read from it although the project had chosen none. Libraries such as
-# Hypothesis put that back when they are done.
-saved_state = None
+# The latest states that were read from it although the project had chosen none. Libraries such as
+# Hypothesis put those back when they are done.
+saved_states = deque(maxlen=8)
 
 # An extreme value lies within this share of its range. The rest of it is still random, so that an ID
 # or a key stays unique.
@@ -71,15 +72,16 @@ def seed(generator, a=None, version=2):
 
 
 def getstate(generator):
-    global saved_state
+    # The draws after this point may be repeated, and must then be the same.
+    remove_extreme_draw(generator)
     state = original_getstate(generator)
     if generator is SHARED and not is_seeded_by_project:
-        saved_state = state
+        saved_states.append(state)
     return state
 
 
 def setstate(generator, state):
-    disown(generator, state != saved_state)
+    disown(generator, state not in saved_states)
     original_setstate(generator, state)
 
 

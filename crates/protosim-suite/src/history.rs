@@ -21,6 +21,9 @@ use protosim_harness::search::artefacts;
 struct Record {
     /// The schedule to continue with. After a failure, it is the failing one.
     next: u64,
+    /// The schedule that follows the directed ones, if those are being repeated.
+    #[serde(default)]
+    first_random: u64,
     has_failed: bool,
     /// The hash of the test's file, and of the changed code that it seems to test.
     source: Option<u64>,
@@ -67,6 +70,7 @@ impl TestHistory {
             _ => Priority::New,
         };
         let mut entry = Entry::new(name, profile, priority, next);
+        entry.first_random = record.map_or(0, |record| record.first_random);
         if is_new_code && priority != Priority::Suspect {
             entry.repeat_directed();
         }
@@ -80,6 +84,7 @@ impl TestHistory {
             let name = entry.name.clone().unwrap_or_default();
             let record = Record {
                 next: entry.failure.unwrap_or(entry.next),
+                first_random: entry.first_random,
                 has_failed: entry.failure.is_some(),
                 source: self.sources[&name],
             };

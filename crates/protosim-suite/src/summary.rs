@@ -158,20 +158,16 @@ impl TestSummary {
         self.tests.values().filter_map(|test| test.profile.as_ref())
     }
 
-    /// The probable margins of the tests that have no other failure to report.
+    /// The tests with a probable margin that has had no experiments.
     pub(crate) fn unconfirmed(&self) -> impl Iterator<Item = &str> {
-        self.without_failure(&self.probable_margins)
+        self.probable_margins.iter().map(String::as_str)
     }
 
     /// The tests that have failed only after the failure of another test in their batch.
     pub(crate) fn side_effects(&self) -> impl Iterator<Item = &str> {
-        self.without_failure(&self.unrepeated)
-    }
-
-    fn without_failure<'a>(&'a self, names: &'a BTreeSet<String>) -> impl Iterator<Item = &'a str> {
         let has_no_failure =
             |name: &&String| self.tests.get(*name).is_none_or(|test| test.failed == 0);
-        names.iter().filter(has_no_failure).map(String::as_str)
+        self.unrepeated.iter().filter(has_no_failure).map(String::as_str)
     }
 
     /// Whether the tests can run on their own.

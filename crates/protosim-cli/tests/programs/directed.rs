@@ -28,6 +28,12 @@ class T(unittest.TestCase):
 
     def test_draws(self):
         self.assertGreater(random.randrange(1000), 0)
+
+    def test_restores(self):
+        state = random.getstate()
+        first = random.random()
+        random.setstate(state)
+        self.assertEqual(random.random(), first)
 ";
     search("test_a.py", source, "1..2", "python3 -m unittest")
         .has(

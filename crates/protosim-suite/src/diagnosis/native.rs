@@ -88,6 +88,7 @@ impl Diagnosis<'_> {
                 let section = &mut scenario.cluster;
                 section.inventory = None;
                 section.test = None;
+                section.batch = None;
                 section.order = tests.cloned();
                 section.circumstances = settings.to_vec();
                 if draws_hash_seed {

@@ -257,6 +257,11 @@ impl TestQueue {
                 SeatResult::Passed(_) | SeatResult::FailedAfterPause | SeatResult::NotReached
             );
             match result {
+                // No seed of its own has this date, so no further run could clear it.
+                SeatResult::Overran if batch.date.is_some() => {
+                    entry.omission = Some(Omission::Unfinished(batch.seed.number()));
+                    entry.next = entry.next.min(seat.previous_next);
+                }
                 SeatResult::Overran => {
                     entry.alone.ns += batch.time_limit.as_ns();
                     let schedule = batch.schedule();

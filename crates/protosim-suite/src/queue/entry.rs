@@ -75,7 +75,7 @@ pub(crate) struct Entry {
     /// The number of its next schedule.
     pub(crate) next: u64,
     /// The schedule with which it goes on after the directed ones.
-    pub(super) first_random: u64,
+    pub(crate) first_random: u64,
     /// Its first schedule with a new failure.
     pub(crate) failure: Option<u64>,
     /// Whether it can pass on its own, once that is known.
@@ -167,8 +167,8 @@ impl Entry {
     }
 
     /// Gives a test its directed schedules once more, before it goes on. They have not seen its code.
-    pub(crate) const fn repeat_directed(&mut self) {
-        self.first_random = self.next;
+    pub(crate) fn repeat_directed(&mut self) {
+        self.first_random = self.first_random.max(self.next);
         if self.name.is_some() {
             self.next = 1;
         }

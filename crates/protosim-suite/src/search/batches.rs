@@ -76,6 +76,17 @@ impl Lead {
         self.seat.as_ref().map(|seat| seat.name.as_str())
     }
 
+    pub(super) fn signature(&self) -> Option<u64> {
+        self.finding.as_ref().map(Finding::signature)
+    }
+
+    /// Whether it may be dismissed as a side effect of another failure. No crash or hang is.
+    fn is_excusable(&self) -> bool {
+        let symptom = self.finding.as_ref().map(Symptom::of);
+        self.distance_to_failure.is_some()
+            && !matches!(symptom, Some(Symptom::Crash | Symptom::Hang))
+    }
+
     /// The test or the group of tests that has failed, or else the error.
     fn subject(&self) -> String {
         let finding = self.finding.as_ref();
@@ -116,8 +127,8 @@ impl Lead {
         (0..=similar).map(move |step| schedule + step * SIMILAR_DISTANCE)
     }
 
-    /// The parts of the batch that may show the failure, the smallest first. They lack the other tests
-    /// that have failed, because those get their own reports.
+    /// The parts of the batch that may show the failure, the smallest first. If possible, they lack the
+    /// other tests that have failed, because those get their own reports.
     fn parts(&self) -> Vec<Scenario> {
         let FailedBatch { batch, scenario, failed } = &*self.origin;
         let own = self.seat.as_ref().map(|seat| &seat.name);
@@ -133,20 +144,18 @@ impl Lead {
             if batch.date.is_some() {
                 parts.push(part(&|_| false));
             }
-            let mut earlier = part(&|_| true);
-            let order = earlier.cluster.order.as_mut().expect("a batch has an order");
-            let position = order.tests.iter().position(|test| test == own);
-            order.tests.truncate(position.expect("it has a seat") + 1);
-            parts.push(earlier);
+            parts.push(ending_with(own, part(&|_| true)));
             for part in &mut parts {
                 part.cluster.batch.iter_mut().for_each(|batch| batch.retain(|test| test == own));
             }
         }
-        match self.distance_to_failure {
-            // Nothing else can be blamed, and the whole batch is certain to fail again.
-            None => parts.push(scenario.clone()),
-            Some(1) => {}
-            Some(_) => parts.push(part(&|_| true)),
+        if self.distance_to_failure.is_some_and(|distance| distance > 1) {
+            parts.push(part(&|_| true));
+        }
+        if !self.is_excusable() {
+            parts.extend(own.map(|own| ending_with(own, scenario.clone())));
+            // The whole batch is certain to fail again.
+            parts.push(scenario.clone());
         }
         parts
     }
@@ -176,7 +185,7 @@ impl TestSearch<'_> {
             if lead.is_probable_margin && state.tolerates_margins {
                 let position = batch.seats.iter().position(|seat| lead.test() == Some(&seat.name));
                 seat_results[position.expect("it has a seat")] = SeatResult::FailedAfterPause;
-                if state.margins.iter().all(|earlier| earlier.test() != lead.test()) {
+                if state.margins.iter().all(|earlier| earlier.signature() != lead.signature()) {
                     state.margins.push_back(lead);
                 }
             } else if lead.seat.is_some() || !lead.finding.as_ref().is_some_and(is_known) {
@@ -227,11 +236,11 @@ impl TestSearch<'_> {
         match result {
             Repetition::Shown => {}
             Repetition::Cancelled if lead.is_probable_margin && state.tolerates_margins => {
-                state.margins.push_front(lead);
+                state.margins.push_back(lead);
             }
-            Repetition::Cancelled => state.leads.push_front(lead),
+            Repetition::Cancelled => state.leads.push_back(lead),
             // The whole batch has reached its time limit this time.
-            Repetition::NotShown if lead.distance_to_failure.is_none() => {
+            Repetition::NotShown if !lead.is_excusable() => {
                 self.system.cancellation.add_suspicion(lead.suspicion());
             }
             Repetition::NotShown => {
@@ -306,6 +315,14 @@ impl TestSearch<'_> {
         all.push(Finished::without_turn((outcome, stopwatch.ns())));
         Repetition::Shown
     }
+}
+
+/// Removes the tests of a batch that come after the `last` one.
+fn ending_with(last: &str, mut batch: Scenario) -> Scenario {
+    let order = batch.cluster.order.as_mut().expect("a batch has an order");
+    let position = order.tests.iter().position(|test| test == last);
+    order.tests.truncate(position.expect("it has a seat") + 1);
+    batch
 }
 
 /// Removes the delays of a batch that has only passengers.

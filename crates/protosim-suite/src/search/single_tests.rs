@@ -12,7 +12,6 @@ use protosim_harness::cli::{CliError, Progress, Setup, Slice, deadline, print_di
 use protosim_harness::search::clock::Stopwatch;
 
 use super::Search;
-use super::batches::Lead;
 use super::stop_rule::{DEFAULT_DURATION, DEFAULT_SEEDS};
 use super::turns::{SearchState, TestSearch, Timed};
 use crate::changes::Changes;
@@ -212,9 +211,13 @@ impl Search<'_> {
         self.note_omissions(entries);
         let summary = &mut self.recorder.extension.summary;
         summary.unrepeated.extend(state.unrepeated.iter().cloned());
-        summary
-            .probable_margins
-            .extend(state.margins.iter().filter_map(Lead::test).map(str::to_owned));
+        for lead in &state.margins {
+            if let Some(test) = lead.test()
+                && summary.signatures_of(test).all(|reported| Some(reported) != lead.signature())
+            {
+                summary.probable_margins.insert(test.to_owned());
+            }
+        }
         let (searched, total) = state.queue.pairs();
         summary.pairs.searched += searched as u64;
         summary.pairs.total += total as u64;

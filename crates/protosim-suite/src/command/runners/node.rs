@@ -115,8 +115,8 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
 
 /// Whether the test files of these `commands` may run one after the other.
 fn is_serial(commands: &[Vec<String>], runners: &[RunnerVersion], directory: &str) -> bool {
-    const WORKER_OPTIONS: [&str; 5] =
-        ["--test-concurrency", "--concurrency", "--maxWorkers", "--max-workers", "-w"];
+    const WORKER_OPTIONS: [&str; 6] =
+        ["--test-concurrency", "--concurrency", "-c", "--maxWorkers", "--max-workers", "-w"];
     const CONFIGURATIONS: [&str; 4] = ["package.json", "jest.config", "vite.config", "vitest."];
     // A global setup would run twice, once for each of two tests.
     const SETTINGS: [&str; 9] = [
@@ -135,7 +135,8 @@ fn is_serial(commands: &[Vec<String>], runners: &[RunnerVersion], directory: &st
     let [only] = runners else { return true };
     let words = &commands.concat();
     // The second process would repeat the other work of a script, such as a cleanup.
-    let has_other_work = commands.len() > 2 || mentions(words, &["&&", "||", ";", "|"]);
+    let has_other_work =
+        commands.len() > 2 || words.iter().any(|word| word.contains([';', '&', '|']));
     only.runner == "Mocha"
         || has_other_work
         || words.iter().any(|word| word.starts_with("--config"))
