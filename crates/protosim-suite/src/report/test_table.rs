@@ -119,7 +119,10 @@ pub(super) fn rows(summary: &TestSummary, is_verbose: bool) -> Vec<Row> {
     let mut never_alone = 0;
     for (name, test, profile) in profiles(summary) {
         if let Some(reason) = why_not_searched(test) {
-            omitted.entry(reason).or_default().push(name);
+            // A test whose only schedule has failed is listed as unconfirmed.
+            if !summary.probable_margins.contains(name) {
+                omitted.entry(reason).or_default().push(name);
+            }
         } else if is_sequential(test, profile) {
             plain += 1;
             never_alone += u64::from(test.schedules == 0 && profile.follows_others);
