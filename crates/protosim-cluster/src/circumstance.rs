@@ -2,7 +2,7 @@
 
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Seed, Span, WallTime};
-use protosim_kernel::Machine;
+use protosim_kernel::{self as kernel, Machine};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +44,63 @@ pub enum Circumstance {
     /// One random draw of a test falls into the lowest or the highest thousandth of its range. Only
     /// the plugins for Python and Node.js can arrange that, and only for a test with its own seed.
     ExtremeDraw(ExtremeDraw),
+    /// A connection of a test breaks, or one of its servers is unreachable for a while.
+    NetworkFault(NetworkFault),
+}
+
+/// A fault that begins with one of the messages of a test. That message is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NetworkFault {
+    /// What happens to the connection of that message, or to the port of its server.
+    pub kind: NetworkFaultKind,
+    /// The number of messages that pass first.
+    pub after: u32,
+    /// How long a partition or an outage lasts.
+    #[serde(default)]
+    pub span: Span,
+}
+
+/// The effect of a [`NetworkFault`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum NetworkFaultKind {
+    /// Both ends of the connection get a reset.
+    Reset,
+    /// All packets to and from the server's port are lost.
+    Partition,
+    /// All connections to the server's port get a reset, and new ones are refused.
+    Outage,
+}
+
+impl NetworkFaultKind {
+    /// All kinds.
+    pub const ALL: [Self; 3] = [Self::Reset, Self::Partition, Self::Outage];
+
+    /// Its name in scenarios and options.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Reset => "reset",
+            Self::Partition => "partition",
+            Self::Outage => "outage",
+        }
+    }
+}
+
+impl NetworkFault {
+    fn plan(self, kernel: &mut Machine) {
+        let kind = match self.kind {
+            NetworkFaultKind::Reset => kernel::NetworkFaultKind::Reset,
+            NetworkFaultKind::Partition => kernel::NetworkFaultKind::Partition,
+            NetworkFaultKind::Outage => kernel::NetworkFaultKind::Outage,
+        };
+        kernel.plan_network_fault(kernel::NetworkFault {
+            after: self.after,
+            kind,
+            span: self.span.as_ns(),
+        });
+    }
 }
 
 /// The random draw that takes an extreme value.
@@ -72,6 +129,7 @@ impl Circumstance {
             Self::Interleaving(_) => "interleaving",
             Self::QuickSwitches => "quick switches",
             Self::ExtremeDraw(_) => "extreme draw",
+            Self::NetworkFault(_) => "network fault",
         }
     }
 
@@ -94,7 +152,8 @@ impl Circumstance {
             | Self::FullPipe
             | Self::Interleaving(_)
             | Self::QuickSwitches
-            | Self::ExtremeDraw(_) => None,
+            | Self::ExtremeDraw(_)
+            | Self::NetworkFault(_) => None,
         }
     }
 
@@ -122,7 +181,8 @@ impl Circumstance {
             | Self::FullPipe
             | Self::Interleaving(_)
             | Self::QuickSwitches
-            | Self::ExtremeDraw(_) => None,
+            | Self::ExtremeDraw(_)
+            | Self::NetworkFault(_) => None,
         }
     }
 
@@ -135,6 +195,7 @@ impl Circumstance {
             | Self::TimeZone(_)
             | Self::HashSeed(_)
             | Self::ExtremeDraw(_) => {}
+            Self::NetworkFault(fault) => fault.plan(kernel),
             Self::Processors(count) => kernel.config_mut().processors = *count,
             Self::CoarseFileTimes => kernel.config_mut().has_coarse_file_times = true,
             Self::ReusedPorts => kernel.config_mut().reuses_ports = true,

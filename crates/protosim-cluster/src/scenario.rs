@@ -23,7 +23,7 @@ use serde_json::Value;
 
 use crate::circumstance::Circumstance;
 use crate::config::{Config, Date, FaultKind};
-use crate::suite::{NEIGHBOR, TEST_ORDER};
+use crate::suite::{LATE_MESSAGES, Leftovers, NEIGHBOR, TEST_ORDER};
 use crate::workload::Workload;
 
 /// The maximum number of bytes in a value.
@@ -45,6 +45,17 @@ pub(crate) fn fault_kinds(scenario: &Scenario) -> impl Iterator<Item = FaultKind
     let is_lossy = scenario.network != scenario.network.without_faults();
     let has_packet_faults = is_lossy || !scenario.packet_faults.is_empty();
     steps.chain(has_packet_faults.then_some(FaultKind::Packets))
+}
+
+/// The names of what a scenario varies for a test command.
+pub(crate) fn varied(scenario: &Scenario) -> BTreeSet<String> {
+    let Section { order, neighbor, circumstances, .. } = &scenario.cluster;
+    let order = order.as_ref().map(|_| TEST_ORDER);
+    let neighbor = neighbor.as_ref().map(|_| NEIGHBOR);
+    let mut places = scenario.steps.iter().flat_map(preemption_points);
+    let messages = places.any(|place| place == Activation::Message.name()).then_some(LATE_MESSAGES);
+    let circumstances = circumstances.iter().map(Circumstance::name);
+    circumstances.chain(order).chain(neighbor).chain(messages).map(str::to_owned).collect()
 }
 
 /// The code locations for which a step waits, to begin or to end. One may lack its name.
@@ -113,6 +124,9 @@ pub struct Section {
     /// The command that `protosim test` was given. Such a scenario needs no `protosim.toml`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) command: Option<String>,
+    /// The values of its option `--service`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) services: Vec<String>,
     /// The only test of that command that runs. Time zero is just before it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub test: Option<String>,
@@ -129,6 +143,13 @@ pub struct Section {
     /// the schedule of time zero afresh, as if it ran alone. The other tests get no delays.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch: Option<BTreeSet<String>>,
+    /// The tests that fail if they leave a thread blocked for good, or survive a panic in the code under
+    /// test. Each has what it leaves behind without delays, which does not count.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub leftovers: BTreeMap<String, Leftovers>,
+    /// Whether a test fails only in those ways, or by crashing the code under test.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ignores_assertions: bool,
     /// How its machine differs from the usual one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub circumstances: Vec<Circumstance>,
@@ -369,14 +390,6 @@ impl Section {
         self.inventory.is_some() || self.batch.is_some()
     }
 
-    /// The names of what it varies for a test command.
-    pub(crate) fn varied(&self) -> BTreeSet<String> {
-        let order = self.order.as_ref().map(|_| TEST_ORDER);
-        let neighbor = self.neighbor.as_ref().map(|_| NEIGHBOR);
-        let circumstances = self.circumstances.iter().map(Circumstance::name);
-        circumstances.chain(order).chain(neighbor).map(str::to_owned).collect()
-    }
-
     /// All machines of a cluster, with the first settings.
     pub fn of(config: &Config) -> Self {
         let mut section = Self::default();
@@ -410,6 +423,7 @@ impl Section {
             self.machines = config.servers().iter().map(|server| server.name.clone()).collect();
         }
         self.command.clone_from(&config.command);
+        self.services.clone_from(&config.services);
         self.clients.get_or_insert(config.names.clients);
         self.date = self.date.or(config.date);
         self.fixed.names = config.names;

@@ -32,7 +32,9 @@ impl Cluster {
         if neighbor.is_some() {
             profile.uses.insert(Variation::Threads);
         }
-        let mut scenario = if self.config.load.boots_runner && profile.has_shared_schedule(seed) {
+        let leftovers = profile.leftovers.clone().filter(|_| neighbor.is_none());
+        let is_shared = profile.has_shared_schedule(seed) && !self.config.is_hostile_to(&profile);
+        let mut scenario = if self.config.load.boots_runner && is_shared {
             if profile.result == CalmResult::Stopped {
                 profile.uses.extend([Variation::Sockets, Variation::Randomness]);
             }
@@ -41,6 +43,7 @@ impl Cluster {
             let study = TestStudy::new(self, test.clone(), profile, neighbor.clone());
             self.draw_with(seed, overrides, &study)
         };
+        scenario.cluster.leftovers.extend(leftovers.map(|usual| (test.clone(), usual)));
         scenario.cluster.neighbor = neighbor;
         scenario.cluster.test = Some(test);
         scenario

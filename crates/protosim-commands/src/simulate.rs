@@ -92,7 +92,7 @@ impl Prepared {
             // Maelstrom's own options choose its faults, and a mix needs servers.
             let draws_faults =
                 cluster.config.load.races.as_ref().is_none_or(|races| races.mixes_with_faults);
-            if draws_faults && !options.is_maelstrom && !cluster.config.servers().is_empty() {
+            if draws_faults && !options.is_maelstrom && cluster.config.tests_servers() {
                 report_mix(&cluster.config);
                 report_impossible_kinds(&cluster);
             }

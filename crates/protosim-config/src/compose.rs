@@ -222,7 +222,6 @@ impl Manifest {
         let Some(files) = &self.compose else {
             let reason = "there is no `compose`";
             without_effect("profiles", self.profiles.first(), reason)?;
-            without_effect("services", self.services.as_ref(), reason)?;
             without_effect("env_file", self.env_file.as_ref(), reason)?;
             without_effect("compose_variables", self.compose_variables.values().next(), reason)?;
             without_effect("project_directory", self.project_directory.as_ref(), reason)?;
@@ -242,7 +241,10 @@ impl Manifest {
             directory: self.project_directory.as_ref().map(|path| directory.join(path.get_ref())),
             environment,
             profiles: self.profiles.iter().map(|text| text.get_ref().clone()).collect(),
-            services: self.services.as_ref().map(|names| names.get_ref().clone()),
+            services: self
+                .services
+                .as_ref()
+                .map(|names| names.get_ref().iter().map(|name| name.get_ref().clone()).collect()),
             runner: runner.map(|service| service.name.get_ref().clone()),
         }))
     }

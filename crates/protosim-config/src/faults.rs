@@ -275,6 +275,7 @@ impl Builder<'_> {
             },
             focus: Vec::new(),
             boot_ppm,
+            hostility: None,
             max_delay: within(
                 table.max_delay.as_ref(),
                 Faults::ORDINARY_DELAY..=STARVATION_MAX,

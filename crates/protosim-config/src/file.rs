@@ -46,9 +46,10 @@ pub(crate) struct Manifest {
     /// The Compose profiles to activate.
     #[serde(default)]
     pub(crate) profiles: Vec<Text>,
-    /// The Compose services to start. Their dependencies and the suite's start too. Defaults to
-    /// all.
-    pub(crate) services: Option<Spanned<Vec<String>>>,
+    /// The services to start: `postgres`, `mysql`, `mariadb`, `redis`, `valkey`, `rabbitmq`, or a URL
+    /// of one. All other machines wait for them, and get `DATABASE_URL`, `REDIS_URL` or `AMQP_URL`.
+    /// With `compose`, a name selects a Compose service and its dependencies, and the default is all.
+    pub(crate) services: Option<Spanned<Vec<Text>>>,
     /// The files that replace `.env`, like Compose's `--env-file`.
     pub(crate) env_file: Several<String>,
     /// Variables for the Compose file. They override your environment and `.env`.
@@ -98,6 +99,9 @@ pub(crate) struct Group {
     pub(crate) image: Option<Text>,
     #[serde(skip)]
     pub(crate) container: Option<Definition>,
+    /// Set for a known service: the port at which clients also reach it on `localhost`.
+    #[serde(skip)]
+    pub(crate) published_port: Option<u16>,
     /// The number of machines, named `NAME-0`, `NAME-1` and so on. Defaults to one, named `NAME`.
     pub(crate) count: Option<Spanned<u8>>,
     /// Additional host names.

@@ -11,7 +11,7 @@
 //! - Syntax: `value` keeps source positions, `placeholders` fills in `{name}`, and `schema`
 //!   describes the file to editors.
 //! - Machines: `layout` names them, `servers`, `clients` and `mock` build them, and `container` and
-//!   `volumes` apply Docker's rules.
+//!   `volumes` apply Docker's rules. `services` has the databases and brokers that need only a name.
 //! - Commands: `scope` resolves them for one machine, and `lookup` finds their programs on the
 //!   host.
 //! - `host` has what a command inherits from the user's shell if there is no file.
@@ -36,6 +36,7 @@ mod registry;
 mod schema;
 mod scope;
 mod servers;
+mod services;
 mod value;
 mod volumes;
 mod workload;
@@ -52,6 +53,7 @@ pub use registry::Registry;
 pub use schema::schema;
 pub use scope::Scope;
 pub use servers::DEFAULT_GRACE;
+pub use services::KnownService;
 pub use value::{
     OneOrMany, Result, Several, Spanned, Table, Text, duration, within, without_effect,
 };

@@ -86,6 +86,7 @@ pub fn load(path: &Path, registry: &Registry, flags: Flags) -> Result<Arc<Cluste
 /// If a program or an image is missing.
 pub fn load_servers(text: &str, directory: &Path, flags: &Flags) -> Result<Config> {
     let mut manifest = parse(text, &[])?;
+    manifest.add_known_services(directory)?;
     manifest.load_containers(directory, flags, &std::convert::identity)?;
     let Resolved { mut config, .. } = build(&manifest, directory, &Settings::new())?;
     config.sources.extend(manifest.container_sources());
@@ -108,6 +109,7 @@ impl Source {
 
         // Images depend on parameters, and workloads derive further parameters from images.
         manifest.fix_parameters(fixed);
+        manifest.add_known_services(&directory).map_err(locate)?;
         manifest.load_containers(&directory, flags, &locate)?;
         manifest.discover(registry).map_err(locate)?;
         manifest.fix_parameters(fixed);

@@ -63,11 +63,12 @@ impl<'a> Builder<'a> {
 
         let mut machine = MachineConfig {
             aliases: aliases(table, &scope)?,
+            published_port: table.published_port,
             is_trusted: table.is_trusted(),
             faults: self.manifest.faults.allowed(server)?,
             spared: self.manifest.faults.spared(server),
             is_restart_unproven: self.manifest.faults.is_restart_unproven(server),
-            after: self.select(&table.after)?.into_iter().map(NodeIndex::new).collect(),
+            after: self.dependencies(table)?,
             grace: self.grace(table)?,
             overlaps: table.overlap.as_ref().is_some_and(|overlap| *overlap.get_ref()),
             checks: self.checks(position, &scope)?,
@@ -93,6 +94,17 @@ impl<'a> Builder<'a> {
             mock.get_ref().install(&scope, &mut machine, server.group.span())?;
         }
         Ok(machine)
+    }
+
+    /// The servers that must be ready first. Each known service is, for all other machines.
+    fn dependencies(&self, table: &Group) -> Result<Vec<NodeIndex>> {
+        let mut positions = self.select(&table.after)?;
+        if table.published_port.is_none() {
+            let all = (0..).zip(&self.servers);
+            let services = all.filter(|(_, server)| server.table.published_port.is_some());
+            positions.extend(services.map(|(position, _)| position));
+        }
+        Ok(positions.into_iter().map(NodeIndex::new).collect())
     }
 
     /// Without a grace period, programs have until their `terminate` fault ends. That suits a mock,

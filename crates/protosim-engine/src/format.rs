@@ -5,6 +5,9 @@ use crate::engine::{NodeIndex, NodeSet, Span, Time};
 use crate::faults::{Fault, Selector};
 use crate::names::NodeNames;
 
+/// The place at which a stall delays a message instead of a thread.
+const SOCKET_MESSAGE: &str = "socket-message";
+
 /// The canonical name of a node in a cluster with this many servers: `r0`, `c3`.
 #[must_use]
 pub fn node(node: NodeIndex, servers: u8) -> String {
@@ -184,6 +187,9 @@ fn stall(fault: &Fault, affected: &str) -> String {
     let visit = u64::from(*after) + 1;
     let span = if *until_overtaken { format!("up to {span}") } else { span };
     let again = if *times > 1 { format!(", {times} times") } else { String::new() };
+    if location == SOCKET_MESSAGE {
+        return format!("delay message {visit} on {affected} for {span}{again}");
+    }
     let others = if *all_threads { ", and all that follow it there" } else { "" };
     format!(
         "stall a thread of {affected} for {span} at visit {visit} of `{location}`{others}{again}"

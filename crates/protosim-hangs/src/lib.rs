@@ -7,6 +7,8 @@
 //! | `culprit` | separates the threads that are stuck from the many that are merely idle |
 //! | `report`, `signature` | describe those threads, for a reader and for grouping failures |
 //!
+//! `survivors` uses only the first step, to list the threads that outlive a test.
+//!
 //! This crate makes no promise of stability.
 
 mod culprit;
@@ -15,6 +17,7 @@ mod report;
 mod runtime;
 mod signature;
 mod stack;
+mod survivors;
 #[cfg(test)]
 mod test_support;
 mod thread;
@@ -27,7 +30,8 @@ use protosim_engine::run::Part;
 use protosim_kernel::{Job, Machine};
 
 use self::graph::Graph;
-pub use self::runtime::{Goroutine, call_site, callers, goroutines};
+pub use self::runtime::{Goroutine, call_site, callers, goroutines, is_in_go_library};
+pub use self::survivors::{Blockage, Survivor, survivors};
 
 /// A running machine to examine.
 #[derive(Debug)]

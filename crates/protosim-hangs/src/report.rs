@@ -135,7 +135,7 @@ fn entry(graph: &Graph<'_>, node: Node<'_>) -> ListItem {
     item
 }
 
-fn label(id: ThreadId) -> String {
+pub(crate) fn label(id: ThreadId) -> String {
     match id {
         ThreadId::Kernel(tid) => format!("thread {tid}"),
         ThreadId::Goroutine(id) => format!("goroutine {id}"),

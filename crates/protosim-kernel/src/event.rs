@@ -6,7 +6,7 @@
 use std::fmt;
 
 use crate::abi::*;
-use crate::net::Packet;
+use crate::net::{NetworkFaultKind, Packet};
 use crate::platform::Failure;
 use crate::process::Signal;
 
@@ -82,6 +82,20 @@ pub enum Event {
         at: HeldAt,
         /// How long the thread is paused, in nanoseconds.
         span: u64,
+    },
+    /// A stall has made a message late.
+    Late {
+        /// The port of its receiver.
+        port: u16,
+        /// The delay in nanoseconds.
+        span: u64,
+    },
+    /// A [planned](crate::Machine::plan_network_fault) fault has begun.
+    Disrupted {
+        /// What it does.
+        kind: NetworkFaultKind,
+        /// The port of the server that it affects.
+        port: u16,
     },
     /// A schedule has preempted a thread for the first time.
     Preempted,

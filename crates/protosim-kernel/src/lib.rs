@@ -64,7 +64,8 @@ pub use net::SocketChange;
 pub use net::listening::{ListenAddress, Listener};
 pub use net::resource::Resource;
 pub use net::{
-    ConnectionStatus, Control, Header, Packet, SlowTimer, SlowTimerKind, TcpClient, Transport,
+    ConnectionStatus, Control, Fate, Header, LoggedMessage, NetworkFault, NetworkFaultKind, Packet,
+    SlowTimer, SlowTimerKind, TcpClient, Transport,
 };
 pub use platform::Platform;
 pub use process::call_stacks::CallStack;

@@ -11,6 +11,8 @@ mod container;
 mod crashes;
 mod debugging;
 mod disk;
+mod lingering;
+mod messages;
 mod stalls;
 mod usage;
 mod waits;

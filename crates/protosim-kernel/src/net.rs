@@ -11,7 +11,8 @@
 //! - Protocols: `tcp` with its state machine `connection`, `udp`, `unix`, `netlink`, and `pipe`
 //!   with `splice`.
 //! - Below them: `ip` routes and delivers, `forward` translates published ports, `packet` is what
-//!   travels, and `header` shows it as on a real network.
+//!   travels, and `header` shows it as on a real network. In `transit`, faults make messages late or
+//!   lose them, and `message_log` keeps some for reports.
 //! - Shared parts: `socket` has the common state, `table` stores sockets, and `address`, `options`
 //!   and `ancillary` decode addresses, socket options and control messages.
 //! - Queries: `interfaces` describes `lo` and `eth0`, and `procfs` generates `/proc/net`.
@@ -26,6 +27,7 @@ mod header;
 mod interfaces;
 mod ip;
 pub(crate) mod listening;
+mod message_log;
 mod netlink;
 pub(crate) mod options;
 mod packet;
@@ -39,11 +41,13 @@ mod tcp;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transfer;
+mod transit;
 mod udp;
 mod unix;
 
 use crate::abi::*;
 use crate::call::{Call, Outcome};
+use crate::clock::Nanos;
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
@@ -56,14 +60,16 @@ pub use client::TcpClient;
 pub use connection::{ConnectionStatus, SlowTimer, SlowTimerKind};
 pub use header::{Header, Transport};
 pub(crate) use ip::receive;
+pub use message_log::{Fate, LoggedMessage};
 pub use packet::{Control, Packet};
 pub(crate) use pipe::{
     PipeEnd, close as close_pipe, open_fifo, readiness as pipe_readiness, size as pipe_size,
 };
 pub(crate) use tcp::{
-    acknowledge_connections, deadline, drop_orphans, expire, idle_connections, listeners,
+    acknowledge_connections, drop_orphans, idle_connections, listeners, refusing_ports,
     reset_connections,
 };
+pub use transit::{NetworkFault, NetworkFaultKind};
 pub(crate) use unix::tunnel;
 pub use unix::tunnel::SocketChange;
 
@@ -75,6 +81,7 @@ const LAST_INTERFACE_REQUEST: u32 = 0x89ff;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Network {
     ip: ip::Layer,
+    pub(crate) transit: transit::Transit,
     tcp: tcp::Layer,
     udp: Table<udp::Socket>,
     unix: unix::Layer,
@@ -130,6 +137,17 @@ impl Network {
             SocketId::Netlink(key) => &mut self.netlink[key].common,
         }
     }
+}
+
+/// When [`expire`] has work.
+pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+    tcp::deadline(kernel).into_iter().chain(kernel.net.transit.deadline()).min()
+}
+
+/// Acts on the timers that are due.
+pub(crate) fn expire(kernel: &mut Kernel) {
+    transit::expire(kernel);
+    tcp::expire(kernel);
 }
 
 /// Reads from a socket or a pipe.

@@ -35,8 +35,10 @@ mod delivery;
 mod elf;
 pub(crate) mod exec;
 pub(crate) mod exit;
+pub(crate) mod exit_gate;
 pub(crate) mod fork;
 pub(crate) mod futex;
+mod goroutine_holds;
 pub(crate) mod groups;
 pub(crate) mod holds;
 pub(crate) mod identity;
@@ -52,7 +54,7 @@ mod operand;
 mod overtaking;
 pub(crate) mod pidfd;
 pub(crate) mod prctl;
-mod preemption;
+pub(crate) mod preemption;
 pub(crate) mod priority;
 pub(crate) mod procfs;
 pub(crate) mod ptrace;
@@ -198,6 +200,8 @@ pub(crate) struct Thread {
     may_spin: bool,
     /// Faults that pause threads repeatedly leave it alone until this time.
     spared_until: Nanos,
+    /// How far it has come with giving up a held goroutine.
+    yielding: goroutine_holds::Yielding,
     /// Why its next turn follows a pause, if it does.
     activation: Option<Activation>,
     /// What else it has just done that a stall can name, such as reading the wall clock.
@@ -265,6 +269,7 @@ impl Thread {
             futex_retries: None,
             asked_until: 0,
             last_act: None,
+            yielding: goroutine_holds::Yielding::No,
             polls: 0,
             repeats: Repeats { syscall: Sysno::execve, count: 0 },
             may_spin: false,
@@ -365,6 +370,13 @@ impl Tasks {
     /// The threads of a process. It is empty if there is no such process.
     pub(crate) fn tids(&self, pid: Pid) -> Vec<Pid> {
         self.threads.iter().filter(|(_, thread)| thread.pid == pid).map(|(tid, _)| *tid).collect()
+    }
+
+    /// The other threads in the process of a thread.
+    pub(crate) fn siblings(&self, tid: Pid) -> Vec<Pid> {
+        let mut all = self.threads.get(&tid).map(|own| self.tids(own.pid)).unwrap_or_default();
+        all.retain(|other| *other != tid);
+        all
     }
 
     /// The live processes of a job.

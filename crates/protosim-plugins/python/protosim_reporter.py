@@ -251,19 +251,49 @@ def reporting_check(format_message):
     return wrapper
 
 
+def note_uncaught(victim, error):
+    lines = traceback.format_exception(type(error), error, error.__traceback__, -2, chain=False)
+    thread_errors.append(f"Meanwhile, {victim} has died:\n" + "".join(lines[1:]))
+
+
 @contextmanager
-def watching_threads():
-    """Notes uncaught exceptions. They often explain a failure, but runners print them elsewhere."""
-    original = getattr(threading, "excepthook", None)
-
-    def note(error):
-        lines = traceback.format_exception(error.exc_type, error.exc_value, error.exc_traceback, -2)
-        thread_errors.append("Meanwhile, a thread has died:\n" + "".join(lines[1:]))
-        original(error)
-
-    threading.excepthook = note
+def replacing(owner, name, wrap):
+    """Wraps an attribute for a while, unless it is missing. The project may replace it too."""
+    original = getattr(owner, name, None)
+    if original is None:
+        yield
+        return
+    wrapper = wrap(original)
+    setattr(owner, name, wrapper)
     try:
         yield
     finally:
-        if threading.excepthook is note:
-            threading.excepthook = original
+        if getattr(owner, name) is wrapper:
+            setattr(owner, name, original)
+
+
+@contextmanager
+def watching_threads():
+    """Notes uncaught exceptions. They often explain a failure, but runners print them elsewhere."""
+
+    def of_threads(original):
+        def hook(error):
+            if isinstance(error.exc_value, Exception):
+                note_uncaught("a thread", error.exc_value)
+            original(error)
+
+        return hook
+
+    def of_callbacks(original):
+        def handler(loop, context):
+            # A task is reported when it is collected, which may be during any later test.
+            if "handle" in context and isinstance(context.get("exception"), Exception):
+                note_uncaught("a callback", context["exception"])
+            original(loop, context)
+
+        return handler
+
+    event_loop = getattr(modules.get("asyncio"), "BaseEventLoop", None)
+    with replacing(threading, "excepthook", of_threads):
+        with replacing(event_loop, "default_exception_handler", of_callbacks):
+            yield

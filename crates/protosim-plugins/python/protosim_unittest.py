@@ -1,7 +1,8 @@
 """Runs `unittest`, reports each test to protosim, and lets it choose which ones run.
 
 The arguments are those that Python would have got: `-m unittest ...`, or else `-m MODULE ...` or
-`SCRIPT ...` for a module that calls `unittest.main()`.
+`SCRIPT ...` for a module that calls `unittest.main()`. With `--django` before them, that module runs Django's
+command `test` instead.
 """
 
 import builtins
@@ -11,7 +12,7 @@ import sys
 import unittest
 from collections import Counter
 from copy import copy
-from importlib.machinery import SourceFileLoader
+from importlib.machinery import PathFinder, SourceFileLoader
 from importlib.util import find_spec, module_from_spec
 from types import ModuleType
 
@@ -145,13 +146,17 @@ class Result(unittest.TextTestResult):
 class Runner(unittest.TextTestRunner):
     resultclass = Result
 
+    def arrange(self, suite):
+        """Restores what the runner guarantees about the order of its tests."""
+        return suite
+
     def run(self, suite):
         # A broken test must not hide the later ones.
         self.failfast = False
         # Otherwise each run would inherit a collection that is nearly due.
         gc.collect()
         if reporter.collected():
-            suite = reorder(suite)
+            suite = self.arrange(reorder(suite))
         else:
             skip_to_first_test(suite)
         with reporter.watching_threads():
@@ -190,6 +195,50 @@ class Program(unittest.TestProgram):
             raise
 
 
+class DjangoHook:
+    """Patches Django's runner when the project imports it. Its settings may not be ready any earlier."""
+
+    @staticmethod
+    def find_spec(name, path=None, target=None):
+        if name != "django.test.runner":
+            return None
+        spec = PathFinder.find_spec(name, path)
+        execute = spec.loader.exec_module
+
+        def execute_and_patch(module):
+            execute(module)
+            patch_django(module.DiscoverRunner)
+
+        spec.loader.exec_module = execute_and_patch
+        return spec
+
+
+def patch_django(discover_runner):
+    original_init = discover_runner.__init__
+
+    def init(self, *arguments, **options):
+        original_init(self, *arguments, **options)
+        if self.parallel > 1:
+            reporter.greet("serialized", "unittest", VERSION)
+        self.parallel = 1
+
+    def run_suite(self, suite, **_):
+        global has_run_program
+        has_run_program = True
+        runner = Runner(**{**self.get_test_runner_kwargs(), "resultclass": Result})
+
+        # Tests that roll back come before those that empty the database.
+        def rank(test):
+            ranks = [isinstance(test, kind) for kind in self.reorder_by]
+            return ranks.index(True) if any(ranks) else len(ranks)
+
+        runner.arrange = lambda tests: unittest.TestSuite(sorted(tests, key=rank))
+        return runner.run(suite)
+
+    discover_runner.__init__ = init
+    discover_runner.run_suite = run_suite
+
+
 def load_script(path):
     """The module and the code of a script, as `python SCRIPT` prepares them."""
     # A script imports from its own directory, and not from the current one.
@@ -205,6 +254,8 @@ def load_script(path):
 def load_module(name):
     """The module and its code, as `python -m NAME` prepares them."""
     spec = find_spec(name)
+    if spec.submodule_search_locations is not None:
+        return load_module(f"{name}.__main__")
     module = module_from_spec(spec)
     module.__name__ = "__main__"
     sys.argv[0] = spec.origin
@@ -224,14 +275,18 @@ def run_as_main(module, code):
 
 
 def give_up_without_program():
-    """The source mentions `unittest.main()`, but this command may not reach that call."""
+    """The command may not reach its call of `unittest.main()`, or may replace the runner of Django."""
     if not has_run_program:
         reporter.greet("unsupported", "unittest", VERSION)
 
 
 def main():
     reporter.greet("hello", "unittest", VERSION)
-    unittest.main = Program
+    if sys.argv[1] == "--django":
+        del sys.argv[1]
+        sys.meta_path.insert(0, DjangoHook)
+    else:
+        unittest.main = Program
     if sys.argv[1:3] == ["-m", "unittest"]:
         sys.argv = ["python -m unittest", *sys.argv[3:]]
         Program(module=None)

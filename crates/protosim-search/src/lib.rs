@@ -16,6 +16,7 @@ mod delays;
 mod directed;
 mod files;
 mod focus;
+mod hostile;
 mod http;
 mod idle;
 mod leaks;
@@ -36,6 +37,7 @@ mod testing;
 
 use protosim_cluster::search::{Searches, Share};
 
+pub use self::directed::{SiteHold, SiteHolds};
 pub use self::health::health_checks;
 pub use self::orders::shuffle_tests;
 
@@ -46,6 +48,7 @@ pub fn table() -> Searches {
         .with(requests::Requests, Share::Any)
         .with(calm::Calm, Share::Any)
         .with(orders::Orders, Share::Any)
+        .with(hostile::Hostile, Share::Any)
         .with(directed::Directed, Share::Any)
         .with(delays::Delays, Share::Any)
         .with(processes::Processes, Share::Lap { turn: 4 })

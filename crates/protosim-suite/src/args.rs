@@ -1,10 +1,12 @@
 //! The command line of `protosim test`, and the options that name its command elsewhere.
 
+use std::fs;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Args, value_parser};
-use protosim_cluster::config::Faults;
+use protosim_cluster::circumstance::NetworkFaultKind;
+use protosim_cluster::config::{Faults, Hostility};
 use protosim_cluster::scenario::Programs;
 use protosim_commands::DEFAULT_RUN_LIMIT;
 use protosim_diagnostic::Diagnostic;
@@ -17,7 +19,7 @@ use protosim_harness::cli::{
 };
 use protosim_harness::search::artefacts::{self, SCENARIO, SHRUNK};
 use protosim_harness::search::regressions::tested_command;
-use protosim_workloads::suite::DatabaseSource;
+use protosim_workloads::suite::ServiceSource;
 
 use crate::diagnosis::CauseClass;
 
@@ -35,6 +37,8 @@ Examples:
       Search all tests for a minute.
   protosim test --duration 10m -- go test -run TestPool ./pool
       Give one suspect test ten minutes.
+  protosim test --service postgres --service redis -- python manage.py test
+      Give the tests the servers that they expect on localhost.
   protosim test --known flaky.txt --update-known -- npm test
       Record today's failures, so that only new ones fail later searches with --known.
   protosim test --web-races -- python manage.py test
@@ -59,6 +63,11 @@ pub struct TestArgs {
     /// How many tests to run at a time. The default is the number of cores, or 1 with --web-races.
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
+    /// Start an empty server for the tests: postgres, mysql, mariadb, redis, valkey or rabbitmq. A URL
+    /// sets another user, database or port, and a Compose file adds its databases. Repeat the option
+    /// for several servers.
+    #[arg(long = "service", value_name = "NAME|URL|FILE")]
+    services: Vec<ServiceSource>,
     /// Run each test under these schedules, such as 0..100, instead of sharing out the time. Tests
     /// with nothing to vary get none.
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, help_heading = SEARCH)]
@@ -72,6 +81,15 @@ pub struct TestArgs {
     /// `protosim --test 'COMMAND' merge DIR...`.
     #[arg(long, value_name = "slice:I/N", value_parser = parse_slice, help_heading = SEARCH)]
     partition: Option<Slice>,
+    /// Also reset the connections of each test, partition its ports, and give its servers outages. Only
+    /// crashes of the code under test and blocked threads count in those runs.
+    #[arg(long, conflicts_with = "web_races", help_heading = SEARCH)]
+    hostile: bool,
+    /// The faults of --hostile that your tests tolerate, so that their assertions count too: reset,
+    /// partition, outage.
+    #[arg(long, value_name = "FAULT,...", value_delimiter = ',', value_parser = parse_network_fault)]
+    #[arg(requires = "hostile", help_heading = SEARCH)]
+    tolerates: Vec<NetworkFaultKind>,
     /// Delay threads mostly in this compiled code: functions (pool.*), lines (pool.rs:10-20), or
     /// the changes since a commit (since:main).
     #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', help_heading = SEARCH)]
@@ -131,10 +149,6 @@ pub struct TestArgs {
     /// flaky tests.
     #[arg(long, conflicts_with = "fail_on", help_heading = WEB)]
     pub(crate) web_races: bool,
-    /// For --web-races: simulate a server for this URL of PostgreSQL, MySQL or Redis, or those of
-    /// a Compose file.
-    #[arg(long, value_name = "URL|FILE", requires = "web_races", help_heading = WEB)]
-    database: Vec<DatabaseSource>,
 }
 
 impl TestArgs {
@@ -174,8 +188,10 @@ impl TestArgs {
             line: Some(Vec::from_iter(words).join(" ")),
             within: self.within,
             max_delay: self.max_delay,
+            hostile: self.hostile,
+            tolerates: self.tolerates.clone(),
             web_races: self.web_races,
-            database: self.database.clone(),
+            services: self.services.clone(),
             plan: None,
         }
     }
@@ -198,10 +214,16 @@ pub struct CommandArgs {
     /// flaky tests.
     #[arg(long, global = true)]
     pub(crate) web_races: bool,
-    /// For --web-races: simulate a server for this URL of PostgreSQL, MySQL or Redis, or those of
-    /// a Compose file.
-    #[arg(long, value_name = "URL|FILE", global = true, requires = "web_races")]
-    pub(crate) database: Vec<DatabaseSource>,
+    /// Start an empty server for a test command. The default is the services of the scenario.
+    #[arg(long = "service", value_name = "NAME|URL|FILE", global = true)]
+    pub(crate) services: Vec<ServiceSource>,
+    /// Let some seeds of a test command break its connections.
+    #[arg(long, global = true)]
+    hostile: bool,
+    /// The faults of --hostile under which the assertions of a test command count.
+    #[arg(long, value_name = "FAULT,...", value_delimiter = ',', value_parser = parse_network_fault)]
+    #[arg(requires = "hostile", global = true)]
+    tolerates: Vec<NetworkFaultKind>,
     /// The result of a build that another process has just done.
     #[arg(long, hide = true)]
     pub(crate) plan: Option<PathBuf>,
@@ -220,6 +242,9 @@ impl CommandArgs {
             && let Some(file) = artefacts::resolve(Programs::NAME, path, &[SHRUNK, SCENARIO])
         {
             args.line = tested_command(&file);
+            if args.services.is_empty() {
+                args.services = recorded_services(&file).unwrap_or_default();
+            }
         }
         args
     }
@@ -227,7 +252,12 @@ impl CommandArgs {
     /// Whether the user means a test command, and not the cluster of a file.
     #[must_use]
     pub const fn has_command(&self) -> bool {
-        self.line.is_some() || self.within.is_some() || self.max_delay.is_some() || self.web_races
+        self.line.is_some()
+            || self.within.is_some()
+            || self.max_delay.is_some()
+            || self.web_races
+            || self.hostile
+            || !self.services.is_empty()
     }
 
     pub(crate) fn line(&self) -> String {
@@ -236,8 +266,9 @@ impl CommandArgs {
 
     pub(crate) fn words(&self) -> Result<Vec<String>, Diagnostic> {
         let Some(line) = &self.line else {
-            let error = "--within, --max-delay and --web-races apply only to `protosim test`";
-            let hint = "set `within`, `faults.max_delay` or `races` in protosim.toml";
+            let error =
+                "--within, --max-delay, --service, --hostile and --web-races need a test command";
+            let hint = "set `within`, `faults.max_delay`, `services` or `races` in protosim.toml";
             return Err(Diagnostic::new(error).hint(hint));
         };
         let words = shlex::split(line).ok_or("the test command has an unclosed quote")?;
@@ -249,6 +280,10 @@ impl CommandArgs {
 
     pub(crate) fn within(&self) -> Span {
         self.within.unwrap_or(DEFAULT_WITHIN)
+    }
+
+    pub(crate) fn hostility(&self) -> Option<Hostility> {
+        self.hostile.then(|| Hostility { tolerated: self.tolerates.clone() })
     }
 
     pub(crate) fn max_delay(&self) -> Result<Span, Diagnostic> {
@@ -273,12 +308,30 @@ impl CommandArgs {
         if let Some(max_delay) = self.max_delay {
             words.extend(["--max-delay".to_owned(), max_delay.to_string()]);
         }
+        if self.hostile {
+            words.push("--hostile".to_owned());
+        }
+        for kind in &self.tolerates {
+            words.extend(["--tolerates".to_owned(), kind.name().to_owned()]);
+        }
         if self.web_races {
             words.push("--web-races".to_owned());
         }
-        for source in &self.database {
-            words.extend(["--database".to_owned(), source.to_string()]);
+        for source in &self.services {
+            words.extend(["--service".to_owned(), source.to_string()]);
         }
         words
     }
+}
+
+fn parse_network_fault(word: &str) -> Result<NetworkFaultKind, &'static str> {
+    let kind = NetworkFaultKind::ALL.into_iter().find(|kind| kind.name() == word);
+    kind.ok_or("use reset, partition or outage")
+}
+
+/// The services that the scenario at `path` names. Loading the scenario reports any mistake in it.
+fn recorded_services(path: &Path) -> Option<Vec<ServiceSource>> {
+    let scenario: serde_json::Value = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
+    let entries = scenario["cluster"]["services"].as_array()?;
+    entries.iter().map(|entry| entry.as_str()?.parse().ok()).collect()
 }

@@ -25,8 +25,11 @@ const HURRIED_AFTER: u64 = 3;
 /// If this many parts in a row end in their first test, the cost may be that of a cold start.
 const FRUITLESS_PARTS: u32 = 3;
 
-/// Runs seed 0, and returns its outcome with the inventory. No test gets more real time than the
-/// `limit`. The costs count under `purpose`.
+/// If a command has only costly tests, and at most this many, then the user has selected them.
+const SELECTED_TESTS_MAX: usize = 3;
+
+/// Runs seed 0, and returns its outcome with the inventory. Unless the user has selected it, no test
+/// gets more real time than the `limit`. The costs count under `purpose`.
 pub(crate) fn take(
     cluster: &Arc<Cluster>,
     limit: Option<Span>,
@@ -101,6 +104,11 @@ fn in_parts(
     };
     let costly = tests.iter().filter(|(_, test)| is_stopped(test)).map(|(name, _)| name.clone());
     let costly = BTreeSet::from_iter(costly);
+    let has_others = TestResults::of(&outcome).is_some_and(|last| !last.tests.is_empty());
+    if !has_others && costly.len() == tests.len() && costly.len() <= SELECTED_TESTS_MAX {
+        // No other test is waiting for their time.
+        return (run_without(BTreeSet::new(), None), BTreeSet::new());
+    }
     if outcome.finding().is_some() || tests.values().any(|test| test.failed > 0) {
         // A failure needs one run that can be replayed.
         tests.retain(|_, test| is_stopped(test));
@@ -144,6 +152,10 @@ mod tests {
                         let stopped = run.lists(test, profile(CalmResult::Stopped)).outcome();
                         return Outcome { verdict: Verdict::unfinished(), ..stopped };
                     }
+                    "slow" if limit.is_some() => {
+                        let stopped = run.lists(test, profile(CalmResult::Stopped)).outcome();
+                        return Outcome { verdict: Verdict::unfinished(), ..stopped };
+                    }
                     "fails" => run.fails(test).lists(test, profile(CalmResult::Failed)),
                     _ => run.passes(test).lists(test, profile(CalmResult::Passed)),
                 };
@@ -178,6 +190,13 @@ mod tests {
         assert!(inventory.tests.iter().all(|(_, test)| test.first_seed >= TestProfile::SEEDS));
         assert_eq!((outcome.verdict, runs), (Verdict::Pass, 2));
         assert!(outcome.is_cut_short, "no single run has had all these tests");
+    }
+
+    #[test]
+    fn selected_test_is_not_stopped() {
+        let (_, inventory, _) = take_in_parts(&["slow"]);
+        assert_eq!(inventory.tests[0].1.result, CalmResult::Passed);
+        assert!(inventory.costly.is_empty());
     }
 
     #[test]

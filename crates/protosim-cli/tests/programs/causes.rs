@@ -125,7 +125,7 @@ fn margin_is_a_warning_until_it_is_chosen_or_known() {
     test("").has(exit::OK, &["margin         a.out fails if a thread pauses for 20 ms ("]);
     project.run("replay latest --exact").has(exit::SAFETY, &["as recorded"]);
     test(" --fail-on race,margin").has(exit::SAFETY, &["cause       margin: if a thread"]);
-    test(" --fail-on slowness").has(exit::BAD_INPUT, &["crash, hang, race, margin"]);
+    test(" --fail-on slowness").has(exit::BAD_INPUT, &["crash, hang, stuck, race, margin"]);
 
     test(" --fail-on margin --known list --update-known").exits(exit::OK);
     assert!(project.read("list").contains("  margin: a.out fails if"));

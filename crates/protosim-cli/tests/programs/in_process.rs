@@ -26,9 +26,15 @@ fn unchanged_django_tests_show_a_lost_update_until_it_is_fixed() {
     project.shell("test ! -e real.db").exits(exit::OK);
 }
 
+#[test_kind::needs(django)]
+fn django_is_a_known_runner_whose_tests_are_searched_one_by_one() {
+    let output = django().run(&format!("test --seeds 0..2 -- {DJANGO}"));
+    output.has(exit::OK, &["tests passed · 0 failed", "django_views."]);
+}
+
 #[test_kind::needs(django, postgres, psycopg2)]
 fn one_url_gives_the_tests_their_database_server() {
-    let options = "--web-races --database postgres://shop:secret@localhost:5544/shop";
+    let options = "--web-races --service postgres://shop:secret@localhost:5544/shop";
     let output = django().shell(&format!("PGPORT=5544 $PROTOSIM test {options} -- {DJANGO}"));
     output.has(exit::BAD_HISTORY, &["PostgreSQL (test_shop)", "pauses at django_views.py:19"]);
     output.lacks("secret");
@@ -57,8 +63,7 @@ fn read_before_a_transaction_of_sqlite_is_raced_and_one_inside_it_has_no_verdict
 fn node_test_that_starts_its_own_server_is_raced() {
     let project = Project::empty("node");
     project.write("likes.test.cjs", include_str!("in_process/likes.test.cjs"));
-    let output =
-        project.run("test --web-races --database redis://localhost -- node likes.test.cjs");
+    let output = project.run("test --web-races --service redis://localhost -- node likes.test.cjs");
     output.has(exit::BAD_HISTORY, &["two calls of POST /like", "pauses at likes.test.cjs:"]);
 }
 
@@ -71,7 +76,7 @@ fn compose_file_contributes_only_its_databases() {
       app: {image: 'oci:missing'}
       cache: {image: 'oci:redis', command: redis-server --protected-mode no, ports: ['6379:6379']}";
     project.write("compose.yaml", services);
-    let output = project.run("test --web-races --database compose.yaml -- node likes.test.cjs");
+    let output = project.run("test --web-races --service compose.yaml -- node likes.test.cjs");
     output.has(exit::BAD_HISTORY, &["two calls of POST /like", " on cache"]);
 }
 
@@ -79,6 +84,6 @@ fn compose_file_contributes_only_its_databases() {
 fn command_without_requests_has_no_verdict() {
     let project = Project::empty("silent");
     project.run("test --web-races -- true").has(exit::UNKNOWN, &["no HTTP request", "SuperTest"]);
-    let output = project.run("test --web-races --database mongodb://localhost -- true");
-    output.has(exit::BAD_INPUT, &["only postgres://, mysql:// and redis://"]);
+    let output = project.run("test --web-races --service mongodb://localhost -- true");
+    output.has(exit::BAD_INPUT, &["use one of postgres, mysql, mariadb, redis"]);
 }

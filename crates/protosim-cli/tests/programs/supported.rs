@@ -444,7 +444,7 @@ fn sqlalchemy() {
 fn check_express(key: &str) {
     let project = project_with(key);
     project.write("likes.test.js", include_str!("in_process/express.test.cjs"));
-    let arguments = "--database redis://localhost -- npx jest --runInBand";
+    let arguments = "--service redis://localhost -- npx jest --runInBand";
     check_race(&project, arguments, "two calls of POST /like");
 }
 

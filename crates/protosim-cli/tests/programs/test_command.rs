@@ -210,7 +210,7 @@ fn mistakes_in_the_command_have_a_remedy() {
     let project = with_script("");
     project.run("test -- suite").has(exit::BAD_INPUT, &["write `./suite`"]);
     project.run("test -- A=1 true").has(exit::BAD_INPUT, &["use `sh -c"]);
-    project.run("sweep --within 1s").has(exit::BAD_INPUT, &["only to `protosim test`"]);
+    project.run("sweep --within 1s").has(exit::BAD_INPUT, &["need a test command"]);
 }
 
 #[test_kind::needs(pytest)]

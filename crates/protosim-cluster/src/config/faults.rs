@@ -11,6 +11,7 @@ use protosim_engine::scenario::Profile;
 use protosim_linux::Pattern;
 
 use super::fault_kind::FaultKind;
+use crate::circumstance::NetworkFaultKind;
 
 /// A set of fault patterns with their weights, made for one kind of system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,6 +36,14 @@ impl fmt::Display for FaultMix {
     }
 }
 
+/// The settings for the runs that break the connections of a test.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hostility {
+    /// The faults under which the assertions of a test count. Under any other, the test fails only by
+    /// crashing the code under test, or by leaving a thread blocked for good.
+    pub tolerated: Vec<NetworkFaultKind>,
+}
+
 /// The settings of fault injection. Shares of seeds are in parts per million.
 #[derive(Clone, Debug)]
 pub struct Faults {
@@ -55,6 +64,8 @@ pub struct Faults {
     pub delay_ppm: u32,
     /// The longest time for which such a seed starves a thread of a suite.
     pub max_delay: Span,
+    /// Set if some seeds of a test command break its connections.
+    pub hostility: Option<Hostility>,
     /// Whether seeds may split TCP segments, so that a read returns only part of a write.
     pub split_segments: bool,
     /// Whether seeds may shift the wall clock of one server by up to a day.
@@ -79,6 +90,7 @@ impl Default for Faults {
             delay_ppm: 0,
             // This outlasts the usual timeout of a second, but not Mocha's limit for each test.
             max_delay: Span::from_ms(1500),
+            hostility: None,
             split_segments: false,
             clock_jumps: false,
         }

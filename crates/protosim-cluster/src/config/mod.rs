@@ -40,12 +40,13 @@ pub use self::container::{Container, Endpoint, Health};
 pub use self::date::{Date, tomorrow};
 pub use self::dns::Dns;
 pub use self::fault_kind::FaultKind;
-pub use self::faults::{FaultMix, Faults};
+pub use self::faults::{FaultMix, Faults, Hostility};
 pub use self::focus::patterns;
 pub use self::health::HealthProperty;
 pub use self::load::{Background, IdleRequests, Load, RaceSettings, Reordering};
 pub use self::machine::{Check, HISTORY_FILE, Holds, MachineConfig, Program, Readiness, address};
 pub use self::secrets::Secrets;
+use crate::suite::TestProfile;
 pub use protosim_containers::compose::Restart;
 
 /// The maximum number of machines in a cluster, including those of clients.
@@ -88,6 +89,8 @@ pub struct Config {
     pub sources: Vec<(String, String)>,
     /// The command line under test, if the cluster was built from one instead of from a file.
     pub command: Option<String>,
+    /// The servers that this command needs, as the user has named them.
+    pub services: Vec<String>,
 }
 
 /// The advice in error messages, which depends on how the user has described the cluster.
@@ -175,6 +178,7 @@ impl Config {
             flags: Flags::default(),
             sources: Vec::new(),
             command: None,
+            services: Vec::new(),
         }
     }
 
@@ -232,6 +236,22 @@ impl Config {
     /// The machines that are not clients.
     pub fn servers(&self) -> &[Arc<MachineConfig>] {
         &self.machines[..self.names.servers.into()]
+    }
+
+    /// Whether seeds aim at any server. If not, they only vary the timing of a suite, and the servers are
+    /// merely the services of its command.
+    pub const fn tests_servers(&self) -> bool {
+        self.names.servers > 0 && (self.command.is_none() || self.load.races.is_some())
+    }
+
+    /// Whether some seeds break the connections of this test, so that it must run alone.
+    pub const fn is_hostile_to(&self, test: &TestProfile) -> bool {
+        self.faults.hostility.is_some() && test.messages > 0
+    }
+
+    /// The first machine that is no server. It runs the command of `protosim test`.
+    pub const fn first_client(&self) -> NodeIndex {
+        NodeIndex::new(self.names.servers)
     }
 
     /// The client machines of the workload with this name.

@@ -138,6 +138,11 @@ pub trait Study: Debug {
         false
     }
 
+    /// Whether that test only stands for the tests of a batch, so that nothing is known about it.
+    fn is_typical(&self) -> bool {
+        false
+    }
+
     /// When that test reads the wall clock without delays, in nanoseconds from the start of its run.
     fn clock_readings(&self) -> &[u64] {
         &[]
@@ -266,7 +271,7 @@ impl Searches {
 
     fn lists(&self, draw: &Draw<'_>) -> Vec<lap::List> {
         let mut lists = Vec::new();
-        if draw.config.names.servers == 0 {
+        if !draw.config.tests_servers() {
             return lists;
         }
         for (position, row) in self.rows.iter().enumerate() {

@@ -19,6 +19,9 @@ const MAX_FRAMES: usize = 8;
 const MAX_OVERTAKERS: usize = 4;
 const MAX_CALLS: usize = 6;
 
+/// What a report says instead of the frames of that runtime.
+pub(super) const GO_RUNTIME: &str = "Go's runtime";
+
 /// The frames of these sources lie between a user's code and an instruction, and explain nothing.
 const LIBRARY_SOURCES: [&str; 3] = ["(/rustc/", "/lib/rustlib/", "(/usr/include/"];
 
@@ -79,6 +82,10 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
                 text += " when its timer expired";
             } else if *at == HeldAt::Place(Activation::ClockRead.name()) {
                 text += " after it had read the clock";
+            } else if *at == HeldAt::Place(Activation::Sync.name()) {
+                text += " after a sync, as if the disk were slow,";
+            } else if *at == HeldAt::Place(Activation::ChildWakeup.name()) {
+                text += ", along with its whole process,";
             } else if *at == HeldAt::Place(Activation::Output.name()) {
                 text += " after a write to its output, as if that pipe were full,";
             } else if let HeldAt::Place(place) = at
@@ -94,6 +101,8 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
             };
             if frames.is_empty() {
                 parts.push(Part::prose(text.trim_end_matches(',').to_owned() + "."));
+            } else if is_in_go_runtime(&frames) {
+                parts.push(Part::prose(format!("{text} in {GO_RUNTIME}.")));
             } else if scenario.cluster.test.is_some() && !is_own(&frames[0]) {
                 parts.push(Part::prose(format!("{text} in {}.", frames[0])));
             } else {
@@ -151,6 +160,13 @@ pub(super) fn is_own(frame: &str) -> bool {
         frame.starts_with("<module>") && frame.contains("/bin/") && !frame.contains(".py:");
     let is_library = LIBRARY_PACKAGES.iter().any(|package| frame.starts_with(package));
     !is_foreign && !is_unnamed && !is_launcher && !is_library
+}
+
+/// Whether a stack belongs to Go's scheduler or its collector, rather than to any goroutine of a program.
+pub(super) fn is_in_go_runtime(frames: &[String]) -> bool {
+    let is_runtime =
+        |frame: &String| frame.starts_with("runtime.") || frame.starts_with("internal/runtime/");
+    !frames.is_empty() && frames.iter().all(is_runtime)
 }
 
 /// The frames in the user's code, without those of the runtime and the test runner around them.

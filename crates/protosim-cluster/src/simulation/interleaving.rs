@@ -15,6 +15,7 @@ use super::held;
 use crate::cluster::Cluster;
 use crate::machine::Node;
 use crate::scenario::{Scenario, preemption_points};
+use crate::suite::is_seed_of_batch;
 
 const MAX_TRACED: usize = 48;
 const MAX_BURSTS: usize = 12;
@@ -30,6 +31,10 @@ pub(crate) fn locations_to_trace(cluster: &Arc<Cluster>, scenario: &Scenario) ->
     if !faults
         .any(|fault| matches!(fault, Fault::Schedule { .. } | Fault::Stall { at: Some(_), .. }))
     {
+        return Vec::new();
+    }
+    // A batch is not worth a survey of the whole suite.
+    if cluster.config.load.lists_tests && is_seed_of_batch(scenario.seed) {
         return Vec::new();
     }
     let points: Vec<_> = scenario.steps.iter().flat_map(preemption_points).collect();
@@ -106,7 +111,8 @@ fn is_in_standard_library(step: &ThreadStep) -> bool {
         && !held::frames(Vec::new(), &step.script).any(|frame| held::is_own(&frame))
 }
 
-/// If memory accesses were recorded, a thread that has run without one is only noise.
+/// If memory accesses were recorded, a thread that has run without one is only noise. So is one that has
+/// run no goroutine.
 fn relevant_bursts(kernel: &Machine) -> Vec<Burst> {
     let mut steps = kernel.interleaving().flat_map(|burst| &burst.steps);
     let has_accesses = steps.any(|step| {
@@ -116,7 +122,8 @@ fn relevant_bursts(kernel: &Machine) -> Vec<Burst> {
     });
     let mut bursts: Vec<Burst> = Vec::new();
     for burst in kernel.interleaving() {
-        if has_accesses && burst.steps.iter().all(is_switch) {
+        let is_idle = |step: &ThreadStep| held::is_in_go_runtime(&kernel.describe(&step.stack));
+        if burst.steps.iter().all(is_switch) && (has_accesses || burst.steps.iter().all(is_idle)) {
             continue;
         }
         match bursts.last_mut() {
@@ -150,12 +157,15 @@ fn abridged<T>(items: &[T], limit: usize) -> impl Iterator<Item = Option<&T>> {
 }
 
 fn line(kernel: &Machine, step: &ThreadStep) -> String {
-    let frames: Vec<_> = held::frames(kernel.describe(&step.stack), &step.script).collect();
-    let frame = frames
-        .iter()
-        .find(|frame| held::is_own(frame))
-        .or_else(|| frames.first())
-        .map_or("??", String::as_str);
+    let mut frames = kernel.describe(&step.stack);
+    // The user's code may be many frames away from a system call.
+    if !step.script.is_empty()
+        || !frames.iter().any(|frame| held::is_own(frame) || frame.contains(".go:"))
+    {
+        frames = held::frames(frames, &step.script).collect();
+    }
+    let frame =
+        if held::is_in_go_runtime(&frames) { held::GO_RUNTIME } else { most_telling(&frames) };
     let frame = without_directory(frame);
 
     let object =
@@ -172,6 +182,15 @@ fn line(kernel: &Machine, step: &ThreadStep) -> String {
         ThreadAction::IsHeld => format!("is held in {frame}"),
         ThreadAction::Waits(call) => format!("{frame} blocks in `{call}`"),
     }
+}
+
+/// The innermost frame of the user's code. Without one, the outermost frame of Go's library says best
+/// what a goroutine is doing: `net/http.(*conn).serve`, rather than the system call at the other end.
+fn most_telling(frames: &[String]) -> &str {
+    let own = frames.iter().find(|frame| held::is_own(frame));
+    let is_go_library = |frame: &&String| frame.contains(".go:") && !frame.starts_with("runtime.");
+    let outermost = || frames.iter().rfind(is_go_library);
+    own.or_else(outermost).or_else(|| frames.first()).map_or("??", String::as_str)
 }
 
 /// Shortens `serve (/src/bank.c:24)` to `serve (bank.c:24)`.

@@ -36,6 +36,7 @@ mod held;
 mod inspection;
 pub(crate) mod interleaving;
 mod late;
+mod messages;
 mod meter;
 mod monitor;
 mod observer_set;

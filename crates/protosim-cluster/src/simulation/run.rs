@@ -440,8 +440,10 @@ fn prepare(
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
     kernel.reset_silence();
-    for circumstance in &section.circumstances {
-        circumstance.apply(kernel, scenario.seed);
+    if node.machine.supervisor.config.is_client() {
+        for circumstance in &section.circumstances {
+            circumstance.apply(kernel, scenario.seed);
+        }
     }
     kernel.set_disk_fault(DiskFault::IgnoresFiles, mutation == Some(Mutation::FileSyncIgnored));
     let ignores_directories = mutation == Some(Mutation::DirectorySyncIgnored);

@@ -100,6 +100,7 @@ pub(super) fn seek(
     let cluster = Arc::clone(&world.monitor().cluster);
     let config = &cluster.config;
     let suite = &cluster.workloads[0];
+    let secrets = &config.machines[config.first_client().index()].secrets;
 
     let mut kept_at = coarse_time();
     let mut opened_at = world.now();
@@ -119,7 +120,7 @@ pub(super) fn seek(
             }
             Some(Gate::Before(next)) => {
                 // The scenario may come from a computer on which this name contains no secret.
-                let unredacted = config.machines[0].secrets.expand_name(&next);
+                let unredacted = secrets.expand_name(&next);
                 let is_selected = is_named(test, &next) || test == unredacted;
                 if let Some(checkpoints) = &mut checkpoints {
                     checkpoints.tests.entry(unredacted).or_insert(position);

@@ -229,7 +229,7 @@ fn activations_in(world: &World, config: &Config) -> Vec<Site> {
     for client in config.scheduled_clients() {
         let Some(census) = census(world, client) else { continue };
         // A sequential client races only with its servers, and late packets cover that.
-        if !census.multithreaded.is_empty() || config.servers().is_empty() {
+        if !census.multithreaded.is_empty() || !config.tests_servers() {
             sites.extend(activation_sites(client.number(), census));
         }
     }

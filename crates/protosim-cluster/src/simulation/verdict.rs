@@ -21,7 +21,7 @@ use super::monitor::Monitor;
 use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
-use super::{caveats, effects, hang, held, interleaving, late, transcript};
+use super::{caveats, effects, hang, held, interleaving, late, messages, transcript};
 use crate::config::Config;
 use crate::machine::Counters;
 use crate::property_names::{RECOVERS_IN_TIME, SANITIZER};
@@ -178,7 +178,7 @@ fn take_test_results(judgement: &mut Judgement, scenario: &Scenario, pause: Span
         is_batch: scenario.cluster.batch.is_some(),
         efforts: std::mem::take(&mut judgement.efforts),
         overlap: judgement.overlap.unwrap_or_default(),
-        varied: scenario.cluster.varied(),
+        varied: scenario::varied(scenario),
         pause,
         timeline: judgement.timeline.take().unwrap_or_default(),
     }
@@ -193,6 +193,7 @@ fn add_context(finding: &mut Finding, world: &World, scenario: &Scenario, has_bo
             let node = world.view().latest(node);
             message.extend(held::parts(node, scenario));
             message.extend(interleaving::part(node));
+            message.extend(messages::part(node, &cluster.config));
         }
     }
     message.extend(transcript::settings(cluster, &scenario.cluster));

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use protosim_engine::engine::Seed;
+use protosim_engine::engine::{NodeIndex, Seed};
 use protosim_engine::scenario::Overrides;
 use protosim_kernel::platform::Activation;
 use protosim_linux::Site;
@@ -22,7 +22,7 @@ use crate::calm_run::CalmRun;
 use crate::circumstance::Circumstance;
 use crate::cluster::Cluster;
 use crate::pool::lock;
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, preemption_points};
 use crate::search::Study;
 
 /// A shared schedule assumes that a test has up to this many activations of each kind. Their real
@@ -50,11 +50,11 @@ struct TypicalTest {
 }
 
 impl TypicalTest {
-    fn of(schedule: Seed) -> Self {
+    fn of(schedule: Seed, machine: NodeIndex) -> Self {
         let mut stream = schedule.stream("activations");
         let sites = MAX_ACTIVATIONS.map(|(activation, max)| {
             let visits = u32::try_from(stream.magnitude(2, max)).expect("the limits are small");
-            Site::of_activation(0, activation, visits)
+            Site::of_activation(machine.number(), activation, visits)
         });
         Self { sites: sites.into() }
     }
@@ -70,6 +70,10 @@ impl Study for TypicalTest {
     }
 
     fn is_single_test(&self) -> bool {
+        true
+    }
+
+    fn is_typical(&self) -> bool {
         true
     }
 
@@ -90,10 +94,13 @@ impl Cluster {
         uses: &BTreeSet<Variation>,
     ) -> Scenario {
         let schedule = Seed::new(seed.number() % TestProfile::SEEDS);
-        let mut scenario = self.draw_with(schedule, overrides, &TypicalTest::of(schedule));
+        let test = TypicalTest::of(schedule, self.config.first_client());
+        let mut scenario = self.draw_with(schedule, overrides, &test);
         scenario.seed = seed;
         let circumstances = &mut scenario.cluster.circumstances;
         if !uses.contains(&Variation::Sockets) {
+            let is_of_messages = |place: &String| place == Activation::Message.name();
+            scenario.steps.retain(|step| !preemption_points(step).iter().any(is_of_messages));
             circumstances.retain(|each| *each != Circumstance::ReusedPorts);
         }
         if !uses.contains(&Variation::Randomness) {

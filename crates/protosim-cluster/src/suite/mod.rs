@@ -8,6 +8,7 @@
 
 mod batch;
 mod inventory;
+mod leftovers;
 mod neighbors;
 mod plugins;
 mod profile;
@@ -16,8 +17,11 @@ mod single_test;
 
 pub use self::batch::{batch_seed, is_seed_of_batch};
 pub use self::inventory::{Inventory, TakeInventory, assign_seeds, is_part_of};
+pub use self::leftovers::{BLOCKED_FOR_GOOD, Leftovers};
 pub use self::neighbors::{Neighbor, Overlap};
 pub use self::plugins::{RunnerVersion, UnattachedPlugin};
 pub use self::profile::{CalmResult, Omission, TestCounts, TestProfile, Variation};
-pub use self::results::{DIRECTED, NEIGHBOR, TEST_ORDER, TestEffort, TestResults, Timeline};
+pub use self::results::{
+    DIRECTED, LATE_MESSAGES, NEIGHBOR, TEST_ORDER, TestEffort, TestResults, Timeline,
+};
 pub(crate) use self::single_test::{Selection, TestStudy};

@@ -6,6 +6,8 @@ use protosim_engine::engine::Seed;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Leftovers;
+
 /// The results of one test, in any number of runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TestCounts {
@@ -55,6 +57,18 @@ pub struct TestProfile {
     /// Whether it reads the wall clock at all, and so may depend on the date.
     #[serde(default)]
     pub reads_date: bool,
+    /// The threads that it has started, or in Go the goroutines.
+    #[serde(default)]
+    pub threads: u64,
+    /// The datagrams and the TCP segments that it has sent.
+    #[serde(default)]
+    pub messages: u64,
+    /// How often it has waited for the disk.
+    #[serde(default)]
+    pub syncs: u64,
+    /// What it has left behind. `None` if other runs are not compared with that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leftovers: Option<Leftovers>,
     /// The real time that it has taken, in milliseconds.
     pub wall_ms: u64,
     /// The source file or the executable that contains it.
@@ -126,6 +140,21 @@ impl TestProfile {
         rivals.iter().any(|rival| self.uses.contains(rival))
     }
 
+    /// Whether it has nodes that send messages to each other.
+    #[must_use]
+    pub fn has_peers(&self) -> bool {
+        self.uses.contains(&Variation::Peers)
+    }
+
+    /// Whether it seems to run several nodes of a distributed system. Without sockets, those still have
+    /// many threads and their timers.
+    #[must_use]
+    pub fn has_nodes(&self) -> bool {
+        const NODE_THREADS_MIN: u64 = 10;
+        self.has_peers()
+            || self.threads >= NODE_THREADS_MIN && self.uses.contains(&Variation::Timers)
+    }
+
     /// Whether its result may depend on timing.
     #[must_use]
     pub fn is_concurrent(&self) -> bool {
@@ -160,8 +189,10 @@ pub enum Variation {
     Processes,
     /// Sleeps and timeouts.
     Timers,
-    /// Sockets that have an address.
+    /// Sockets that have an address, or a connection to a service.
     Sockets,
+    /// Sockets that send messages to each other, as the nodes of a cluster do.
+    Peers,
     /// Several readings of the wall clock, between which it may tick.
     Clock,
     /// Random numbers, including the keys of hash tables.
@@ -177,6 +208,7 @@ impl Variation {
             Self::Processes => "processes",
             Self::Timers => "timers",
             Self::Sockets => "sockets",
+            Self::Peers => "peers",
             Self::Clock => "clock",
             Self::Randomness => "randomness",
         }

@@ -14,6 +14,9 @@ pub const TEST_ORDER: &str = "test order";
 /// The name for a second test at the same time in [`TestResults::varied`].
 pub const NEIGHBOR: &str = "parallel test";
 
+/// The name for delays of single connections in [`TestResults::varied`].
+pub const LATE_MESSAGES: &str = "late messages";
+
 /// The name of the search whose schedules are directed, rather than random.
 pub const DIRECTED: &str = "directed";
 
@@ -67,6 +70,8 @@ pub struct Timeline {
     pub silence: Span,
     /// How long a schedule has delayed threads to make Python switch between them.
     pub preempted: Span,
+    /// Whether a message has passed while one of another connection or direction was late.
+    pub has_overtaken_message: bool,
     /// For each failed test, the time from the end of the last stall until it has reported its
     /// failure.
     pub failed_after: BTreeMap<String, Span>,

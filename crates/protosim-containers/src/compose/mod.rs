@@ -6,9 +6,10 @@
 //!
 //! Those helpers are `build`, `network` and `volumes`, and `keys` rejects what is unknown or not
 //! simulated. `project` drives the stages and orders the services, and `model` has the resulting
-//! types.
+//! types. Apart from all that, `declared` only skims a project for the images that it uses.
 
 mod build;
+mod declared;
 mod keys;
 mod merge;
 mod model;
@@ -23,6 +24,7 @@ mod variables;
 mod volumes;
 mod yaml;
 
+pub use self::declared::{DeclaredService, declared_services};
 pub use self::model::{
     Condition, Membership, Mount, MountSource, Ownership, Port, Resolver, Restart, Service, Tmpfs,
 };

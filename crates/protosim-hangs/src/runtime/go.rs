@@ -18,6 +18,9 @@ use super::{hex_after, read_u32};
 use crate::stack::{Origin, Stack, contains_any};
 use crate::thread::{Holder, Lock, Thread, ThreadId, Wait};
 
+/// What a goroutine waits for while it sends on a channel.
+pub(crate) const CHANNEL_SEND: &str = "a receiver on a channel";
+
 /// The offset of `fd` in `runtime.pollDesc`.
 const POLL_DESCRIPTOR_FD: u64 = 8;
 
@@ -132,7 +135,7 @@ impl<'a> Goroutine<'a> {
                 return Wait::Join(None);
             }
             "chan receive" => "a value from a channel".to_owned(),
-            "chan send" => "a receiver on a channel".to_owned(),
+            "chan send" => CHANNEL_SEND.to_owned(),
             "select" => "a case of a `select`".to_owned(),
             "sync.Cond.Wait" => "a condition variable".to_owned(),
             state => format!("`{state}`"),

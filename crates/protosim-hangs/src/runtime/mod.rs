@@ -11,6 +11,7 @@ mod python;
 use protosim_kernel::platform::Frame;
 use protosim_kernel::{CallStack, Inspection, Job, Machine, ProcessStatus};
 
+pub(crate) use self::go::CHANNEL_SEND;
 use crate::stack::{Origin, Stack};
 use crate::thread::{Thread, ThreadId, Wait};
 
@@ -39,6 +40,14 @@ pub(crate) fn threads(inspection: &mut Inspection, process: &ProcessStatus) -> V
         }
     }
     threads
+}
+
+/// Like [`threads`], but never the threads below the goroutines, not even if no goroutine is left.
+pub(crate) fn own_threads(inspection: &mut Inspection, process: &ProcessStatus) -> Vec<Thread> {
+    if go::is_used_by(process) {
+        return go::goroutines(inspection, process);
+    }
+    native::threads(inspection, process)
 }
 
 /// The frame that best shows where a thread has made its current syscall: the innermost one of the
@@ -77,6 +86,13 @@ pub fn callers(call: &CallStack) -> Vec<Frame> {
 fn compiled_stack(frames: Vec<Frame>) -> Stack {
     let is_go = frames.iter().any(|frame| frame.function.starts_with("syscall."));
     Stack::new(frames, if is_go { go::origin_by_name } else { native::origin })
+}
+
+/// Whether the function with this full name belongs to Go's standard library.
+#[must_use]
+pub fn is_in_go_library(function: &str) -> bool {
+    let frame = Frame { function: function.to_owned(), file: String::new(), line: None };
+    go::origin_by_name(&frame) == Origin::Runtime
 }
 
 /// A goroutine that runs code from outside Go's standard library.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use protosim_engine::engine::Span;
 use protosim_engine::format::{self, counted, signature};
-use protosim_engine::run::{Finding, FindingKind, Outcome, Purpose, Verdict};
+use protosim_engine::run::{Finding, FindingKind, Outcome, Purpose, Runs, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -17,7 +17,7 @@ use super::extension::Extension;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
 use super::shrinking::{Shrinking, limit_trials};
-use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
+use super::{ADVANCED, CliError, Output, deadline, github, junit, print_diagnostic};
 use crate::report::additions::Fields;
 use crate::report::color::Palette;
 use crate::report::groups::{self, Group};
@@ -330,6 +330,22 @@ impl Conclusion<'_> {
         record.shrunk = self.shrunk_scenario(failure.finding.signature());
         record.run = Some((report.scenario, report.outcome));
         text
+    }
+
+    /// As [`Self::report`], but without shrinking. If the run cannot be repeated within the `limit`, the
+    /// report has only what the search has stored.
+    pub fn report_within(
+        &self,
+        failure: &Failure,
+        limit: Span,
+        note: &str,
+        record: &mut FindingRecord,
+    ) -> String {
+        let stopwatch = Stopwatch::start();
+        let is_over = || stopwatch.ns() >= limit.as_ns();
+        deadline::enforce(&self.system.cancellation, Runs::All, &is_over, || {
+            self.report(failure, Span::ZERO, note, record)
+        })
     }
 
     /// The path of the shrunk scenario with this signature, relative to the output directory.

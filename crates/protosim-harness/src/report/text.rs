@@ -678,7 +678,8 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
 fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     // The errors of requests are counted like marks, under names with a prefix.
-    let marks = || summary.coverage.iter().filter(|(name, _)| !name.starts_with(ERROR));
+    let is_mark = |name: &str| !name.starts_with(ERROR) && !name.starts_with(NOT_SIMULATED);
+    let marks = || summary.coverage.iter().filter(|(name, _)| is_mark(name));
     if is_verbose {
         let errors = summary
             .coverage

@@ -64,6 +64,7 @@ const FILES: &[(&str, Generator)] = &[
     }),
     ("/proc/meminfo", meminfo),
     ("/proc/mounts", mounts),
+    ("/proc/net/dev", net::devices),
     ("/proc/net/if_inet6", |_| format!("{:032x} 01 80 10 80       lo\n", 1)),
     ("/proc/net/route", net::routes),
     ("/proc/net/tcp", |kernel| net::tcp(kernel, false)),

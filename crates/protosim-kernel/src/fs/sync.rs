@@ -18,6 +18,7 @@ use crate::clock::{Nanos, SECOND};
 use crate::descriptors::FileId;
 use crate::event::{Event, FileChange};
 use crate::kernel::Kernel;
+use crate::platform::Activation;
 use crate::platform::Platform;
 use crate::process::Pid;
 
@@ -291,6 +292,8 @@ pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
     if let Some(outcome) = flush.advance(&mut Vfs::of(call)) {
         call.kernel.scheduler.totals.sync_ns +=
             call.kernel.now().saturating_sub(call.attempt.started);
+        call.kernel.scheduler.totals.syncs += 1;
+        call.thread().last_act = Some(Activation::Sync);
         outcome?;
         return Ok(result);
     }

@@ -74,6 +74,9 @@ impl Census {
             Activation::TimerExpiry
             | Activation::ClockRead
             | Activation::Output
+            | Activation::Sync
+            | Activation::ChildWakeup
+            | Activation::Message
             | Activation::OlderWaits
             | Activation::YoungerWaits => {}
         }

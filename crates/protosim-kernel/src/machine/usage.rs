@@ -15,13 +15,19 @@ pub struct Totals {
     pub processes: u64,
     /// Their calls of `bind`.
     pub binds: u64,
+    /// The datagrams that they have sent, and the TCP segments with data or with the end of a stream.
+    pub messages: u64,
+    /// Those of these messages that were for a socket of the same machine.
+    pub local_messages: u64,
     /// Their attempts to open a TCP connection to a network that has no route.
     pub unroutable_connects: u64,
     /// Their requests for random bytes.
     pub entropy_reads: u64,
     /// Their readings of the wall clock.
     pub clock_reads: u64,
-    /// The time for which they have waited in `fsync` and similar calls.
+    /// Their calls of `fsync` and the like that have had to wait for the disk.
+    pub syncs: u64,
+    /// The time for which they have waited in those.
     pub sync_ns: u64,
 }
 
@@ -30,6 +36,12 @@ impl Machine {
     #[must_use]
     pub const fn totals(&self) -> Totals {
         self.kernel.scheduler.totals
+    }
+
+    /// The TCP ports to which a program has tried to connect in vain, and on which none has listened
+    /// since.
+    pub fn refusing_ports(&self) -> impl Iterator<Item = u16> {
+        crate::net::refusing_ports(&self.kernel).iter().copied()
     }
 
     /// Begins to record what programs use that others could change. That includes environment

@@ -141,7 +141,7 @@ pub(super) struct Connection {
     /// Whether the peer is on the same machine.
     is_local: bool,
     /// Whether this end has sent the first SYN.
-    is_outgoing: bool,
+    pub(super) is_outgoing: bool,
     opened_at: Nanos,
     sender: Sender,
     receiver: Receiver,

@@ -1,8 +1,8 @@
 //! The IP layer below TCP and UDP: routing, ephemeral ports, and packet delivery.
 //!
 //! A packet for another machine becomes an [`Event::Packet`], which the simulator may delay or
-//! lose. A packet for the machine itself is delivered within the same syscall, and is never lost on
-//! the way.
+//! lose. A packet for the machine itself is delivered within the same syscall, unless a fault in
+//! [`transit`] interferes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -13,6 +13,7 @@ use super::forward::{Ends, Flows};
 use super::options::{IP_FREEBIND, IPV6_V6ONLY};
 use super::packet::{Body, Packet};
 use super::socket::Common;
+use super::transit::{self, Flow};
 use super::{tcp, udp};
 use crate::abi::*;
 use crate::clock::SECOND;
@@ -168,6 +169,13 @@ pub(super) fn pick<R: Ord, T: Copy>(
 
 /// Sends a packet. One for the machine itself waits for [`deliver_looped`].
 pub(super) fn send(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
+    if let Some(body) = transit::admit(kernel, Flow { from, to }, body) {
+        transmit(kernel, from, to, body);
+    }
+}
+
+/// Sends a packet that no fault holds back any longer.
+pub(super) fn transmit(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
     let is_udp = !matches!(body, Body::Segment(_));
     let ends = Ends { local: from, remote: to };
     let Ends { local: from, remote: to } =
@@ -213,6 +221,7 @@ pub(crate) fn receive(kernel: &mut Kernel, packet: Packet) {
     let (from_port, to_port) = packet.ports();
     let ends = Ends { local: (packet.to, to_port).into(), remote: (packet.from, from_port).into() };
     let Ends { local, remote } = kernel.net.ip.flows.inward(ends);
+    transit::note_arrival(kernel, Flow { from: remote, to: local }, &packet.body);
     deliver(kernel, remote, local, packet.body);
 }
 

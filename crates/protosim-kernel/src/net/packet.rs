@@ -33,6 +33,25 @@ pub(super) enum Body {
     },
 }
 
+impl Body {
+    /// The bytes that a program has sent.
+    pub(super) fn data(&self) -> &[u8] {
+        match self {
+            Self::Segment(Segment { data, .. }) | Self::Datagram(data, _) => data,
+            Self::PortUnreachable | Self::HostUnreachable { .. } => &[],
+        }
+    }
+
+    /// Whether a program will read it: a datagram, some data of a stream, or the end of that.
+    pub(super) fn is_message(&self) -> bool {
+        match self {
+            Self::Segment(segment) => !segment.data.is_empty() || segment.control == Control::Fin,
+            Self::Datagram(..) => true,
+            Self::PortUnreachable | Self::HostUnreachable { .. } => false,
+        }
+    }
+}
+
 /// The fields of an IP header that a sender chooses and a receiver can ask for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Marks {
@@ -178,10 +197,7 @@ impl Packet {
     /// The payload.
     #[must_use]
     pub fn data(&self) -> &[u8] {
-        match &self.body {
-            Body::Segment(Segment { data, .. }) | Body::Datagram(data, _) => data,
-            Body::PortUnreachable | Body::HostUnreachable { .. } => &[],
-        }
+        self.body.data()
     }
 
     /// For a TCP segment: what identifies its direction of its connection, and how many bytes of

@@ -141,3 +141,22 @@ pub(crate) fn routes(kernel: &Kernel) -> String {
     }
     text
 }
+
+/// The interfaces, whose traffic is not counted.
+pub(crate) fn devices(kernel: &Kernel) -> String {
+    const WIDTHS: [usize; 16] = [7, 7, 4, 4, 4, 5, 10, 9, 8, 7, 4, 4, 4, 5, 7, 10];
+
+    let mut text = String::from(
+        "Inter-|   Receive                                                |  Transmit\n \
+         face |bytes    packets errs drop fifo frame compressed multicast|\
+         bytes    packets errs drop fifo colls carrier compressed\n",
+    );
+    for interface in interfaces::all(&kernel.config) {
+        _ = write!(text, "{:>6}:", interface.name());
+        for width in WIDTHS {
+            _ = write!(text, " {:width$}", 0);
+        }
+        text.push('\n');
+    }
+    text
+}

@@ -37,6 +37,8 @@ pub(super) struct Layer {
     timers: BTreeSet<(Nanos, Key)>,
     /// When each `TIME_WAIT` ends. That matters only when a port is needed, so it takes no timer.
     time_waits: VecDeque<(Nanos, Key)>,
+    /// The ports that have refused a connection, and have had no listener since.
+    refusing_ports: BTreeSet<u16>,
 }
 
 /// The reason why a socket exists.
@@ -205,12 +207,27 @@ pub(crate) fn listeners(kernel: &Kernel, port: u16) -> impl Iterator<Item = Sock
     on_port(&kernel.net.tcp.listeners, port).map(|key| kernel.net.tcp.sockets[key].local)
 }
 
+/// Whether the socket at `local` has opened its connection to `peer`.
+pub(super) fn is_outgoing(kernel: &Kernel, local: SocketAddr, peer: SocketAddr) -> bool {
+    let layer = &kernel.net.tcp;
+    let socket = layer.connections.get(&(local, peer)).map(|key| &layer.sockets[*key]);
+    match socket.and_then(|socket| socket.connection.as_ref()) {
+        Some(connection) => connection.is_outgoing,
+        None => listeners(kernel, local.port()).next().is_none(),
+    }
+}
+
+/// The ports that have refused a connection, and have had no listener since.
+pub(crate) const fn refusing_ports(kernel: &Kernel) -> &BTreeSet<u16> {
+    &kernel.net.tcp.refusing_ports
+}
+
 /// When [`expire`] has work.
-pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+pub(super) fn deadline(kernel: &Kernel) -> Option<Nanos> {
     kernel.net.tcp.timers.first().map(|(at, _)| *at)
 }
 
-pub(crate) fn expire(kernel: &mut Kernel) {
+pub(super) fn expire(kernel: &mut Kernel) {
     let now = kernel.now();
     while let Some(&(at, key)) = kernel.net.tcp.timers.first()
         && at <= now
@@ -293,6 +310,20 @@ fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mu
 pub(crate) fn reset_connections(kernel: &mut Kernel) {
     for key in remote_connections(kernel) {
         drive(kernel, key, |connection, common| connection.abort(common, Errno::ECONNRESET));
+    }
+}
+
+/// Ends the connections that `is_chosen` selects by their local and their remote address.
+pub(super) fn reset_where(kernel: &mut Kernel, is_chosen: impl Fn(SocketAddr, SocketAddr) -> bool) {
+    let all = kernel.net.tcp.connections.iter();
+    let chosen = all.filter(|((local, peer), _)| is_chosen(*local, *peer));
+    for key in Vec::from_iter(chosen.map(|(_, key)| *key)) {
+        drive(kernel, key, |connection, common| {
+            // The reset of its peer may have ended it already.
+            if connection.state == State::Established {
+                connection.abort(common, Errno::ECONNRESET);
+            }
+        });
     }
 }
 
@@ -406,7 +437,12 @@ pub(super) fn arrive(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, segm
             open(kernel, key, from, Some(&segment));
         }
         None if segment.control == Control::Reset => {}
-        None => ip::send(kernel, to, from, Body::Segment(segment.reset())),
+        None => {
+            if segment.control == Control::Syn {
+                kernel.net.tcp.refusing_ports.insert(to.port());
+            }
+            ip::send(kernel, to, from, Body::Segment(segment.reset()));
+        }
     }
 }
 
@@ -457,6 +493,7 @@ pub(super) fn listen(kernel: &mut Kernel, key: Key, backlog: usize) -> Result<()
     // Check the address again: `SO_REUSEADDR` lets two sockets bind it, but only one listen.
     let port = claim(kernel, key, socket.local)?.port();
     kernel.net.tcp.listeners.insert((port, key));
+    kernel.net.tcp.refusing_ports.remove(&port);
     kernel.net.tcp.sockets[key].listener.get_or_insert_default().backlog = backlog;
     Ok(())
 }

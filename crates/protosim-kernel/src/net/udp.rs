@@ -164,7 +164,14 @@ pub(super) fn connect(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), 
     let (local, peer) = if address::is_unspecified(name) {
         (socket.bound, None)
     } else {
-        let (source, peer) = socket.route(kernel, socket.destination(name)?)?;
+        let to = socket.destination(name)?;
+        let (source, peer) = match socket.route(kernel, to) {
+            // Programs learn their own address by connecting to a public one. Only sending fails.
+            Err(Errno::ENETUNREACH) if to.is_ipv4() && socket.bound.ip().is_unspecified() => {
+                (kernel.config.interfaces[0].into(), to)
+            }
+            route => route?,
+        };
         ((source, ensure_port(kernel, key)?).into(), Some(peer))
     };
 

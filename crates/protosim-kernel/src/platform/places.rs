@@ -29,6 +29,12 @@ pub enum Activation {
     ClockRead,
     /// After a write to the standard output or error of a job, which blocks while that pipe is full.
     Output,
+    /// After `fsync` or a similar call, as if the disk were slow.
+    Sync,
+    /// When a thread of a child process starts or wakes up. The hold pauses all threads of that process.
+    ChildWakeup,
+    /// When a socket sends a message. The hold delays that message and its connection, but no thread.
+    Message,
     /// Whenever an older thread sleeps or waits with a timeout, or the thread itself polls with one.
     OlderWaits,
     /// Whenever a younger thread sleeps or waits with a timeout.
@@ -37,13 +43,16 @@ pub enum Activation {
 
 impl Activation {
     /// All kinds.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 11] = [
         Self::Start,
         Self::Wakeup,
         Self::SyscallExit,
         Self::TimerExpiry,
         Self::ClockRead,
         Self::Output,
+        Self::Sync,
+        Self::ChildWakeup,
+        Self::Message,
         Self::OlderWaits,
         Self::YoungerWaits,
     ];
@@ -58,6 +67,9 @@ impl Activation {
             Self::TimerExpiry => "timer-expiry",
             Self::ClockRead => "clock-read",
             Self::Output => "output",
+            Self::Sync => "file-sync",
+            Self::ChildWakeup => "child-wakeup",
+            Self::Message => "socket-message",
             Self::OlderWaits => "older-thread-waits",
             Self::YoungerWaits => "younger-thread-waits",
         }

@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::lateness::Lateness;
 use super::preemption::Preemption;
 use super::schedule::Schedule;
+use super::scheduler::Scheduler;
 use super::{State, overtaking, quick_switches};
 use crate::abi::*;
 use crate::call::Call;
@@ -104,14 +105,24 @@ pub(super) fn announce(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     call.kernel.events.push(Event::Held { thread: call.tid, at, span });
     let now = call.kernel.now();
     let end = now.saturating_add(span);
-    let scheduler = &mut call.kernel.scheduler;
-    scheduler.time_held += end.saturating_sub(scheduler.holds_end.max(now));
-    scheduler.holds_end = scheduler.holds_end.max(end);
-    if at != HeldAt::Bytecode {
-        scheduler.time_paused += end.saturating_sub(scheduler.stalls_end.max(now));
-        scheduler.stalls_end = scheduler.stalls_end.max(end);
+    if at == HeldAt::Bytecode {
+        count_hold(&mut call.kernel.scheduler, now, end);
+    } else {
+        count_stall(&mut call.kernel.scheduler, now, end);
     }
     quick_switches::wake_rivals(call);
+}
+
+fn count_hold(scheduler: &mut Scheduler, now: Nanos, end: Nanos) {
+    scheduler.time_held += end.saturating_sub(scheduler.holds_end.max(now));
+    scheduler.holds_end = scheduler.holds_end.max(end);
+}
+
+/// Counts a hold that no interpreter needs, and that may therefore be a pause.
+pub(crate) fn count_stall(scheduler: &mut Scheduler, now: Nanos, end: Nanos) {
+    count_hold(scheduler, now, end);
+    scheduler.time_paused += end.saturating_sub(scheduler.stalls_end.max(now));
+    scheduler.stalls_end = scheduler.stalls_end.max(end);
 }
 
 /// Ends the holds that are in progress.
@@ -127,12 +138,14 @@ pub(crate) fn release_all(kernel: &mut Kernel) {
     scheduler.holds_end = now;
     scheduler.stalls_end = scheduler.stalls_end.min(now);
 
+    kernel.net.transit.release_all();
     for tid in Vec::from_iter(kernel.tasks.threads.keys().copied()) {
         match &mut kernel.tasks.thread(tid).state {
+            // It waits at the gate before its exit.
+            State::Preempted { until: Nanos::MAX } | State::Blocked(_) => {}
             State::Running { from: time }
             | State::Entering { from: time }
             | State::Preempted { until: time } => *time = now.min(*time),
-            State::Blocked(_) => {}
         }
     }
 }

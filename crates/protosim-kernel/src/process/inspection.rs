@@ -77,6 +77,13 @@ impl Inspection {
             let descriptors = &mut copy.kernel.tasks.process(pid).descriptors;
             descriptors.by_number.insert(number, Descriptor { file, closes_on_exec: false });
         }
+        // The thread that must take the signal may be waiting before its exit.
+        for tid in copy.kernel.tasks.tids(pid) {
+            let state = &mut copy.kernel.tasks.thread(tid).state;
+            if let State::Preempted { until: Nanos::MAX } = state {
+                *state = State::Running { from: 0 };
+            }
+        }
         send_from_outside(&mut copy.kernel, pid, signal);
         copy.run(DUMP_TIME, DUMP_STEPS);
 

@@ -5,20 +5,28 @@
 //! breakpoints with a countdown. The scheduler gets them from [`tripwires`] before a thread runs,
 //! and passes them to [`end_turn`] afterwards.
 //!
+//! In Go, a single hold is that of a goroutine. See [`goroutine_holds`].
+//!
 //! A held thread is *overtaken* when another one changes the memory that it was about to use.
 
+use super::goroutine_holds;
 use super::operand::Operand;
-use super::{Pid, State, interleaving, overtaking};
+use super::{Pid, State, interleaving, overtaking, runtime};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::{Event, HeldAt};
+use crate::kernel::Kernel;
 use crate::machine::Stall;
 use crate::platform::{Activation, PlaceId, SurveyedThread, Tripwire};
 
 /// Each stop at a reading of a clock is slow, and a runtime may read its monotonic clock all the time.
 /// After this many, only system calls separate two readings.
 const CLOCK_STOPS_MAX: u32 = 200;
+
+/// While a goroutine is held, each other one stops at that place to show its ID. After this many of
+/// those stops, the place is too hot for that.
+const BYSTANDERS_MAX: u32 = 1_000;
 
 /// A stall that has begun.
 #[derive(Clone, Debug)]
@@ -29,6 +37,10 @@ struct ActiveStall {
     done: u32,
     /// The end of its last hold.
     busy_until: Nanos,
+    /// The goroutines in that hold, each with its process.
+    goroutines: Vec<(Pid, u64)>,
+    /// How often other goroutines have passed meanwhile.
+    bystanders: u32,
 }
 
 /// A thread that is held until it is overtaken.
@@ -48,7 +60,8 @@ impl ActiveStall {
     /// and look like a hang.
     const fn is_armed(&self, now: Nanos, spared_until: Nanos) -> bool {
         if now < self.busy_until {
-            return self.stall.all_threads;
+            let awaits_goroutine = !self.goroutines.is_empty() && self.bystanders < BYSTANDERS_MAX;
+            return self.stall.all_threads || awaits_goroutine;
         }
         let times = self.stall.times;
         self.done < times && (times == 1 || spared_until <= now)
@@ -85,6 +98,8 @@ pub(crate) struct Preemption {
     pub(super) is_at_failpoint: bool,
     /// How often threads have stopped only because they have read a clock.
     pub(super) stops_at_clock_reads: u32,
+    /// The child process whose threads all wait, and until when.
+    paused_process: Option<(Pid, Nanos)>,
 }
 
 impl Preemption {
@@ -105,9 +120,29 @@ impl Preemption {
         Some(u64::from(active.stall.hold.after) + 1 - active.tripwire.visits)
     }
 
+    /// Counts a visit for each stall at this moment. Returns the end and the index of the longest one
+    /// that strikes.
+    fn visit(&mut self, at: Activation, now: Nanos, spared_until: Nanos) -> Option<(Nanos, usize)> {
+        let mut longest = None;
+        for (index, active) in self.stalls.iter_mut().enumerate() {
+            let applies = active.stall.place == at.name() && active.is_armed(now, spared_until);
+            if applies && active.strikes(active.tripwire(now).visits - 1, now) {
+                longest = longest.max(Some((active.busy_until, index)));
+            }
+        }
+        longest
+    }
+
     pub(crate) fn add(&mut self, place: PlaceId, stall: Stall) {
         let tripwire = Tripwire { place, visits: u64::from(stall.hold.after) + 1 };
-        self.stalls.push(ActiveStall { stall, tripwire, done: 0, busy_until: 0 });
+        self.stalls.push(ActiveStall {
+            stall,
+            tripwire,
+            done: 0,
+            busy_until: 0,
+            goroutines: Vec::new(),
+            bystanders: 0,
+        });
     }
 }
 
@@ -148,17 +183,84 @@ pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
     }
 
     if let Some((_, index)) = longest {
-        hold(call, index);
+        hold_at_breakpoint(call, index);
     } else if preemption.is_at_failpoint {
         call.thread().state = State::Preempted { until: now };
+    }
+}
+
+/// Holds the caller for the stall with this index, unless it has only stopped to show its goroutine.
+fn hold_at_breakpoint(call: &mut Call<'_>, index: usize) {
+    // The repeated holds of a server are too short to freeze it.
+    let Stall { times, until_overtaken, all_threads, .. } =
+        call.kernel.scheduler.holds.preemption.stalls[index].stall;
+    if times > 1 || until_overtaken {
+        return hold(call, index);
+    }
+
+    let goroutine = runtime::goroutine(call).map(|id| (call.pid, id));
+    let now = call.kernel.now();
+    let active = &mut call.kernel.scheduler.holds.preemption.stalls[index];
+    if goroutine.is_some_and(|own| active.goroutines.contains(&own)) {
+        let until = active.busy_until;
+        call.thread().state = State::Preempted { until };
+    } else if all_threads || active.goroutines.is_empty() {
+        active.goroutines.extend(goroutine);
+        hold(call, index);
+    } else {
+        active.bystanders += 1;
+        call.thread().state = State::Preempted { until: now };
+        return;
+    }
+    if goroutine.is_some() {
+        goroutine_holds::allow(call);
     }
 }
 
 /// Counts the activation of the caller as a visit. Returns whether a stall holds it.
 pub(super) fn holds_activation(call: &mut Call<'_>) -> bool {
     let thread = call.thread();
-    let activations = [thread.activation.take(), thread.last_act.take()];
-    activations.into_iter().flatten().any(|activation| holds_at(call, activation))
+    let activation = thread.activation.take();
+    let last_act = thread.last_act.take();
+    let is_waking = matches!(activation, Some(Activation::Start | Activation::Wakeup));
+    let of_child = (is_waking && is_child_of_test(call)).then_some(Activation::ChildWakeup);
+    [activation, last_act, of_child].into_iter().flatten().any(|each| holds_at(call, each))
+}
+
+/// Whether the caller belongs to another process than the test itself.
+fn is_child_of_test(call: &Call<'_>) -> bool {
+    let Kernel { tasks, scheduler, .. } = &*call.kernel;
+    if !scheduler.holds.preemption.has_stalls() {
+        return false;
+    }
+    match scheduler.baseline.test_thread.and_then(|tid| tasks.threads.get(&tid)) {
+        Some(test) => test.pid != call.pid,
+        None => !tasks.processes[&call.pid].leads_job,
+    }
+}
+
+/// Returns whether the caller must wait because its whole process is paused.
+pub(super) fn pauses_process(call: &mut Call<'_>, is_at_breakpoint: bool) -> bool {
+    let Some((pid, until)) = call.kernel.scheduler.holds.preemption.paused_process else {
+        return false;
+    };
+    if pid != call.pid || until <= call.kernel.now() {
+        return false;
+    }
+    // A signal would end the wait at once. The thread waits after its next turn instead.
+    if !is_at_breakpoint && call.deliverable().is_some() {
+        return false;
+    }
+    call.thread().state =
+        if is_at_breakpoint { State::Preempted { until } } else { State::Running { from: until } };
+    true
+}
+
+/// Counts a visit of a moment at which no thread is held. Returns the end of the delay if one begins.
+pub(crate) fn strike_without_thread(kernel: &mut Kernel, activation: Activation) -> Option<Nanos> {
+    let now = kernel.now();
+    let (until, _) = kernel.scheduler.holds.preemption.visit(activation, now, 0)?;
+    Some(until)
 }
 
 fn holds_at(call: &mut Call<'_>, activation: Activation) -> bool {
@@ -170,14 +272,13 @@ fn holds_at(call: &mut Call<'_>, activation: Activation) -> bool {
     let spared_until = if holds_each { 0 } else { call.thread().spared_until };
 
     let now = call.kernel.now();
-    let mut longest = None;
-    for (index, active) in call.kernel.scheduler.holds.preemption.stalls.iter_mut().enumerate() {
-        let applies = active.stall.place == activation.name() && active.is_armed(now, spared_until);
-        if applies && active.strikes(active.tripwire(now).visits - 1, now) {
-            longest = longest.max(Some((active.busy_until, index)));
-        }
+    let preemption = &mut call.kernel.scheduler.holds.preemption;
+    let Some((until, index)) = preemption.visit(activation, now, spared_until) else {
+        return false;
+    };
+    if activation == Activation::ChildWakeup {
+        preemption.paused_process = Some((call.pid, until));
     }
-    let Some((until, index)) = longest else { return false };
     hold(call, index);
     // Unlike at a breakpoint, a signal handler must run before the next instruction.
     call.thread().state = State::Running { from: until };

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Pid, Process, Signal, SignalSet, State, Tasks, Thread};
+use super::{Pid, Process, Signal, SignalSet, State, Tasks, Thread, goroutine_holds};
 use crate::call::OnSignal;
 use crate::clock::Nanos;
 
@@ -84,7 +84,7 @@ impl Tasks {
         match &thread.state {
             State::Running { .. } if has_signal() => Some(0),
             State::Running { from } | State::Entering { from } => Some(*from),
-            State::Preempted { until } => Some(*until),
+            State::Preempted { until } => Some(goroutine_holds::next_step(thread, *until)),
             State::Blocked(blocked) if blocked.is_woken => Some(0),
             State::Blocked(blocked) if blocked.on_signal != OnSignal::Wait && has_signal() => {
                 Some(0)

@@ -253,6 +253,27 @@ pub(super) fn at_point(call: &mut Call<'_>, key: u64) {
     }
 }
 
+/// The ID of the caller's goroutine. Unlike the other functions here, this needs no schedule.
+pub(super) fn goroutine(call: &mut Call<'_>) -> Option<u64> {
+    go_runtime(call)?.goroutine(call)
+}
+
+/// The address of the list of all goroutines. The caller must be running the main one.
+pub(super) fn find_goroutine_list(call: &mut Call<'_>) -> Option<u64> {
+    go_runtime(call)?;
+    go::find_list(call)
+}
+
+/// The number of goroutines in that `list` that have not ended, including those of the runtime.
+pub(super) fn count_goroutines(call: &mut Call<'_>, list: u64) -> Option<u32> {
+    go_runtime(call)?.count(call, list)
+}
+
+fn go_runtime(call: &mut Call<'_>) -> Option<Go> {
+    let Runtime::Go { preempt_flag } = call.platform.runtime(call.space)? else { return None };
+    Some(Go::new(preempt_flag))
+}
+
 /// What a stopped thread stands for in an interleaving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Actor {

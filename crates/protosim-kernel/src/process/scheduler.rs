@@ -20,6 +20,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::baseline::Baseline;
 use super::call_stacks::{self, CallStacks};
 use super::delivery::SignalOutcome;
+use super::exit_gate::{self, ExitGate};
 use super::holds::{self, Holds};
 use super::interleaving::Recorder;
 use super::lateness::TimedWait;
@@ -27,8 +28,8 @@ use super::shared_resources::{self, ResourceRecorder};
 use super::signal::Info;
 use super::statics::Statics;
 use super::{
-    Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, lateness, linking,
-    overtaking, preemption, runtime, schedule, time, warm_start,
+    Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, goroutine_holds,
+    lateness, linking, overtaking, preemption, runtime, schedule, time, warm_start,
 };
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
@@ -98,6 +99,8 @@ pub(crate) struct Scheduler {
     pub(super) statics: Option<Statics>,
     /// The active faults that pause threads.
     pub(crate) holds: Holds,
+    /// Present if a process must wait before its exit.
+    pub(crate) exit_gate: Option<ExitGate>,
     /// When all holds so far will have ended.
     pub(crate) holds_end: Nanos,
     /// The time during which at least one thread was held.
@@ -383,7 +386,10 @@ pub(super) fn step(call: &mut Call<'_>) {
     }
     match std::mem::replace(&mut call.thread().state, State::Running { from: 0 }) {
         State::Running { .. } => execute(call, false),
-        State::Preempted { .. } => execute(call, true),
+        State::Preempted { until } => {
+            let is_resuming = goroutine_holds::passes_breakpoint(call, until);
+            execute(call, is_resuming);
+        }
         State::Entering { .. } => enter(call),
         State::Blocked(blocked) => {
             call.kernel.wait_queues.remove_thread(call.tid, &blocked.channels);
@@ -432,10 +438,14 @@ fn count_switch(kernel: &mut Kernel, next: Pid) {
 /// Lets the thread execute instructions until its next trap. `is_resuming` means that its last turn
 /// ended at a breakpoint.
 fn execute(call: &mut Call<'_>, is_resuming: bool) {
-    if preemption::holds_activation(call) || lateness::holds(call, is_resuming) {
+    if preemption::holds_activation(call)
+        || preemption::pauses_process(call, is_resuming)
+        || lateness::holds(call, is_resuming)
+    {
         return;
     }
-    if !is_resuming && !call.deliver_signals() {
+    let takes_signals = !is_resuming && !goroutine_holds::defers_signals(call.thread());
+    if takes_signals && !call.deliver_signals() {
         return;
     }
 
@@ -459,13 +469,20 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
     if !warm_start::includes(call) {
         schedule::add_tripwires(call, &mut turn.tripwires);
     }
+    let gate = exit_gate::tripwire(call);
+    turn.tripwires.extend(gate);
     let (trap, pause) = shared_resources::run(call, &mut turn);
+    let is_at_gate = gate.and_then(|_| turn.tripwires.pop()).is_some_and(|gate| gate.visits == 0);
     let syscall = if trap == Trap::Call { call.thread().registers.syscall() } else { None };
     overtaking::note_turn(call, syscall);
     preemption::end_turn(call, &turn.tripwires);
     if schedule::end_turn(call, &trap, &turn.tripwires[first_point..]) || pause.is_some() {
         call.kernel.scheduler.current = None;
     }
+    if is_at_gate {
+        exit_gate::arrive(call);
+    }
+    goroutine_holds::end_turn(call.thread());
 
     let thread = call.thread();
     thread.may_spin = turn.may_spin;
@@ -610,6 +627,10 @@ fn serve(call: &mut Call<'_>) {
     thread.registers[Registers::RESULT] = encode(result);
     thread.activation =
         Some(if call.attempt.is_retry { Activation::Wakeup } else { Activation::SyscallExit });
+
+    if call.number == Sysno::rt_sigreturn {
+        goroutine_holds::note_sigreturn(thread);
+    }
 
     // A call that succeeds does not let a signal through that only its own mask allows.
     if result != Err(Errno::EINTR)

@@ -16,7 +16,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use protosim_kernel::platform::{Frame, Location, Registers, Turn};
+use protosim_kernel::platform::{Frame, Location, Registers, Runtime, Turn};
 
 use super::code_map::CodeMap;
 use super::locations::Locations;
@@ -98,8 +98,12 @@ impl Code {
         if let Some(coverage) = &self.coverage {
             coverage.visits.watch(&mut module);
         }
+        let sweeper_loop = go_sweeper_loop(&module.program);
         module.program.release();
         self.modules.all.push(module);
+        if let Some(offset) = sweeper_loop {
+            self.modules.set(start + offset, Purpose::SpinLoop);
+        }
         self.starts.insert(name, start);
 
         // Known spin loops may belong to the new program.
@@ -210,4 +214,13 @@ impl Code {
         let was_left_over = !is_wanted && locations.disarm(position, modules);
         is_new || is_sampled || was_left_over
     }
+}
+
+/// An offset in the loop in which Go's background sweeper waits for another thread that is sweeping.
+/// Most large Go programs get there sooner or later, and each would have to start a run again for it.
+fn go_sweeper_loop(program: &Program) -> Option<u64> {
+    let Runtime::Go { .. } = program.runtime()? else { return None };
+    let mut functions = program.functions().iter();
+    let called_in_loop = functions.find(|function| function.symbol == "runtime.freeSomeWbufs")?;
+    Some(called_in_loop.entry)
 }

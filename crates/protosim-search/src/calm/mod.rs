@@ -20,7 +20,7 @@ impl Search for Calm {
 
     fn draw(&self, draw: &Draw<'_>, _: u64) -> Option<Scenario> {
         let is_control =
-            draw.config.names.servers == 0 && draw.seed.number().is_multiple_of(CONTROL_PERIOD);
+            !draw.config.tests_servers() && draw.seed.number().is_multiple_of(CONTROL_PERIOD);
         (draw.is_calm() || is_control).then(|| Conditions::of(draw).scenario)
     }
 }

@@ -12,7 +12,7 @@ use protosim_engine::faults::{Fault, Step};
 use protosim_engine::scenario::Action;
 
 use crate::nemesis::{
-    BRIDGE_US, Conditions, is_undelayed, schedule_suites, small, vary_circumstances,
+    BRIDGE_US, Conditions, delay_nodes, is_undelayed, schedule_suites, small, vary_circumstances,
 };
 
 /// The longest delay of a packet or a thread.
@@ -38,10 +38,18 @@ impl Search for Delays {
         if is_undelayed(draw) {
             return Some(scenario);
         }
+        // Without a schedule, a test needs no survey. But the other tests of a batch may have no nodes.
+        if delay_nodes(draw, &mut scenario)
+            && draw.study.is_single_test()
+            && !draw.study.is_typical()
+        {
+            return Some(scenario);
+        }
         let ordered = schedule_suites(draw, &mut scenario);
 
         let names = scenario.names();
-        for node in NodeIndex::first(names.servers + names.clients) {
+        let spared = if config.tests_servers() { 0 } else { names.servers };
+        for node in NodeIndex::first(names.servers + names.clients).skip(spared.into()) {
             for _ in 0..stream.below(3) {
                 let span = Span::from_us(stream.magnitude(500, DELAY_MAX_US));
                 let places = Some(stream.below(16).to_le_bytes()[0]);
@@ -55,13 +63,15 @@ impl Search for Delays {
             }
         }
 
-        scenario.network = LinkRates {
-            latency: Span::from_us(stream.magnitude(BRIDGE_US, BRIDGE_US * 2)),
-            jitter: Span::from_us(stream.magnitude(1, BRIDGE_US * 2)),
-            tail_ppm: small(stream.magnitude(100, 30_000)),
-            tail: Span::from_us(stream.magnitude(1_000, DELAY_MAX_US)),
-            ..LinkRates::default()
-        };
+        if spared == 0 {
+            scenario.network = LinkRates {
+                latency: Span::from_us(stream.magnitude(BRIDGE_US, BRIDGE_US * 2)),
+                jitter: Span::from_us(stream.magnitude(1, BRIDGE_US * 2)),
+                tail_ppm: small(stream.magnitude(100, 30_000)),
+                tail: Span::from_us(stream.magnitude(1_000, DELAY_MAX_US)),
+                ..LinkRates::default()
+            };
+        }
         // A suite has an unknown length, so the delays last as long as it may.
         if config.load.is_self_paced {
             scenario.duration = scenario.duration.max(config.drain_timeout());

@@ -1,22 +1,21 @@
 //! The schedules that aim at the usual mistakes of tests. A test gets them before its random ones.
 //!
 //! The first few need no survey, because their stalls react to what the test does: see
-//! [`first_stalls`]. After them, each third schedule of a compiled test holds a thread at one channel
-//! operation, lock or shared variable, until the next of the timers that the survey saw has fired.
+//! [`first_stalls`]. After them, each third schedule of a compiled test is one of its [`SiteHolds`].
 
-use std::cmp::Reverse;
+mod site_holds;
 
 use protosim_cluster::circumstance::Circumstance;
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::scenario::{Drawn, Scenario};
 use protosim_cluster::search::{Draw, Search};
 use protosim_cluster::suite::{DIRECTED, TestProfile};
-use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Fault, Step};
 use protosim_engine::scenario::Action;
 use protosim_kernel::platform::Activation;
-use protosim_linux::{Sharing, Site};
 
+pub use self::site_holds::{SiteHold, SiteHolds};
 use crate::nemesis::{Conditions, is_undelayed, longest_starvation, vary_circumstances};
 
 /// Most sleeps of tests are shorter than this. A run that also outlasted the longer timeouts would
@@ -37,21 +36,6 @@ const VERY_LATE_TIMERS: u32 = 3;
 const CLOCK_READS: u32 = 20;
 const CLOCK_TICK: Span = Span::from_ms(1);
 
-/// One in this many of the later schedules holds a thread at a site.
-const SITE_PERIOD: u64 = 3;
-const SITES_MAX: usize = 64;
-
-/// Go's monitor takes naps of up to 10 ms. The holds of random schedules outlast such timers anyway.
-const SHORTEST_TIMER: Span = Span::from_ms(12);
-
-/// A runtime waits for one timer in several parts. So a wait counts as a timer of its own only if the
-/// next longer wait is this many times as long.
-const TIMER_GAP: u64 = 3;
-const TIMERS_MAX: usize = 2;
-
-/// A hold lasts a little longer than its timer, so that the work of the timer is done too.
-const HOLD_PERCENT: u64 = 110;
-
 #[derive(Debug)]
 pub(crate) struct Directed;
 
@@ -59,6 +43,8 @@ pub(crate) struct Directed;
 #[derive(Debug, PartialEq, Eq)]
 struct Stall {
     at: String,
+    /// The visits that pass before it strikes.
+    after: u32,
     span: Span,
     times: u32,
 }
@@ -82,8 +68,11 @@ impl Search for Directed {
         }
         let stalls = if is_early {
             first_stalls(schedule, longest_starvation(config))
+        } else if SiteHolds::may_include(config, schedule) {
+            let holds = SiteHolds::new(config, draw.study.sites(), draw.study.timeouts());
+            vec![holds.stall(holds.of_schedule(schedule)?, draw.seed)]
         } else {
-            vec![hold_at_site(draw, schedule - TestProfile::DIRECTED_SCHEDULES)?]
+            return None;
         };
 
         let mut scenario = Conditions::of(draw).scenario;
@@ -93,11 +82,11 @@ impl Search for Directed {
         if schedule == SLOW_OUTPUT_SCHEDULE && draw.study.is_single_test() {
             scenario.cluster.circumstances.push(Circumstance::FullPipe);
         }
-        let node = scenario.names().name(NodeIndex::new(0));
-        for Stall { at, span, times } in stalls {
+        let node = scenario.names().name(config.first_client());
+        for Stall { at, after, span, times } in stalls {
             let fault = Fault::Stall {
                 node: node.clone(),
-                after: 0,
+                after,
                 span,
                 places: None,
                 at: Some(at),
@@ -112,14 +101,17 @@ impl Search for Directed {
 }
 
 fn is_test_command(config: &Config) -> bool {
-    config.command.is_some()
-        && config.names.servers == 0
-        && config.faults.kinds == [FaultKind::Delay]
+    config.command.is_some() && !config.tests_servers() && config.faults.kinds == [FaultKind::Delay]
 }
 
 /// The stalls of one of the first schedules. None delays a test by more than `longest`.
 fn first_stalls(schedule: u64, longest: Span) -> Vec<Stall> {
-    let stall = |at: Activation, span: Span, times| Stall { at: at.name().to_owned(), span, times };
+    let stall = |at: Activation, span: Span, times| Stall {
+        at: at.name().to_owned(),
+        after: 0,
+        span,
+        times,
+    };
     let short = SHORT_LATENESS.min(longest);
     let share = |total: Span, parts: u32| Span::from_ns(total.as_ns() / u64::from(parts));
     let step = share(short, LATE_TIMERS);
@@ -144,50 +136,9 @@ fn first_stalls(schedule: u64, longest: Span) -> Vec<Stall> {
     }
 }
 
-/// The hold of the schedule that comes `later` than the first ones. `None` if it is a random one.
-fn hold_at_site(draw: &Draw<'_>, later: u64) -> Option<Stall> {
-    // The sites of a runner with a plugin belong to its runtime.
-    if !later.is_multiple_of(SITE_PERIOD) || draw.config.load.boots_runner {
-        return None;
-    }
-    let index = usize::try_from(later / SITE_PERIOD - 1).ok()?;
-    let sites = synchronizing_sites(draw.study.sites());
-    let spans = spans_past_timers(draw.study.timeouts(), longest_starvation(draw.config));
-    let span = *spans.get(index.checked_div(sites.len())?)?;
-    Some(Stall { at: sites[index % sites.len()].location.to_string(), span, times: 1 })
-}
-
-/// The sites in the program's own code at which threads meet, channels and locks first.
-fn synchronizing_sites(all: &[Site]) -> Vec<&Site> {
-    let meets = |site: &&Site| site.is_own && site.sharing >= Sharing::Intended;
-    let mut sites = Vec::from_iter(all.iter().filter(meets));
-    sites.sort_by_key(|site| (!site.synchronizes, Reverse(site.sharing), site.crowd));
-    sites.truncate(SITES_MAX);
-    sites
-}
-
-/// The lengths of the holds that just outlast the shortest timers among these ascending `timeouts`.
-fn spans_past_timers(timeouts: &[u64], longest: Span) -> Vec<Span> {
-    let holds = timeouts.iter().map(|timeout| Span::from_ns(*timeout).percent(HOLD_PERCENT));
-    let mut spans: Vec<Span> = Vec::new();
-    for hold in holds.filter(|hold| (SHORTEST_TIMER..=longest).contains(hold)) {
-        spans.pop_if(|shorter| shorter.times(TIMER_GAP) > hold);
-        spans.push(hold);
-    }
-    spans.truncate(TIMERS_MAX);
-    spans
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn holds_outlast_the_timers_of_a_test_but_not_the_naps_of_its_runtime_or_its_watchdog() {
-        let timeouts = [5, 10, 60, 80, 1_000, 600_000].map(|ms| Span::from_ms(ms).as_ns());
-        let spans = spans_past_timers(&timeouts, Span::from_ms(1_500));
-        assert_eq!(spans, [88, 1_100].map(Span::from_ms));
-    }
 
     #[test]
     fn no_stall_of_the_first_schedules_exceeds_the_longest_delay() {

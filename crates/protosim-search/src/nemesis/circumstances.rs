@@ -86,17 +86,19 @@ pub(crate) fn is_undelayed(draw: &Draw<'_>) -> bool {
 /// so seeds aim at one after the other.
 fn phase(draw: &Draw<'_>, stream: &mut Stream) -> Span {
     let random = Span::from_ns(stream.magnitude(PHASE_MIN.as_ns(), SECOND));
+    let schedule = draw.seed.number() % TestProfile::SEEDS;
     let is_aimed = if is_undelayed(draw) {
         may_observe(draw, |test| test.uses.contains(&Variation::Clock))
     } else {
-        draw.study.is_single_test() && stream.chance_ppm(EVEN_PPM)
+        // The readings come from a survey, which costs as much as all the directed schedules.
+        let is_directed = schedule <= TestProfile::DIRECTED_SCHEDULES;
+        draw.study.is_single_test() && stream.chance_ppm(EVEN_PPM) && !is_directed
     };
     let readings = if is_aimed { draw.study.clock_readings() } else { &[] };
     if readings.is_empty() {
         return random;
     }
-    let schedule = small(draw.seed.number() % TestProfile::SEEDS) as usize;
-    Span::from_ns(readings[schedule % readings.len()] % SECOND)
+    Span::from_ns(readings[small(schedule) as usize % readings.len()] % SECOND)
 }
 
 /// Whether a hash seed could matter. Only Python reads that variable, and each new value keeps a
@@ -105,8 +107,9 @@ fn may_run_python(draw: &Draw<'_>) -> bool {
     if draw.config.load.has_python_runner {
         return true;
     }
-    // These tests start no processes, so they need no survey to rule out Python.
-    if is_sequential_suite(draw) || is_undelayed(draw) {
+    // Tests that start no processes need no survey to rule out Python. A whole command may be a script.
+    let has_processes = may_observe(draw, |test| test.uses.contains(&Variation::Processes));
+    if is_sequential_suite(draw) || draw.study.is_single_test() && !has_processes {
         return false;
     }
     draw.study.has_python()

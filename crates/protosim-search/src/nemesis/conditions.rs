@@ -34,6 +34,9 @@ const IDLE_TRAFFIC_PPM: u32 = 150_000;
 /// is free in a simulation.
 pub(crate) const BRIDGE_US: u64 = 250;
 
+/// Half of a request to a service on `localhost`.
+const SERVICE_LATENCY: Span = Span::from_us(50);
+
 /// Without servers, the seeds with special roles repeat with this period.
 const SERVERLESS_PERIOD: u64 = 1_000;
 
@@ -89,7 +92,7 @@ pub(crate) struct Conditions {
 impl Conditions {
     pub(crate) fn of(draw: &Draw<'_>) -> Self {
         let Draw { config, seed, overrides, .. } = *draw;
-        if config.names.servers == 0 {
+        if !config.tests_servers() {
             return Self::serverless(draw);
         }
         let stream = &mut seed.stream("cluster");
@@ -149,6 +152,11 @@ impl Conditions {
             duration: config.load.duration,
             ..Scenario::empty(draw.seed)
         };
+        if config.names.servers > 0 {
+            // Only steps may delay its messages, because the search for a cause removes those.
+            scenario.network =
+                LinkRates { latency: SERVICE_LATENCY, jitter: Span::ZERO, ..scenario.network };
+        }
         // A snapshot fixes what a program draws at its start, such as the seed of its hash tables.
         // So the seeds 3, 7, 15 and so on start from scratch. They thin out, because they are slow.
         let position = draw.seed.number() % SERVERLESS_PERIOD;

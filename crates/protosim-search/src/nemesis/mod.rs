@@ -11,6 +11,7 @@
 //! | `disruption`, `batch` | what can go wrong with a round trip, and which ones share a run |
 //! | `code`, `schedules`, `sites` | stalls, stops and thread schedules at code locations |
 //! | `circumstances` | the machine and the day on which a test command runs |
+//! | `late_nodes` | late messages, paused processes and slow syncs within one test |
 //! | `wall_clocks` | clocks that disagree |
 
 pub(crate) mod batch;
@@ -18,6 +19,7 @@ mod circumstances;
 pub mod code;
 mod conditions;
 pub(crate) mod disruption;
+mod late_nodes;
 mod moments;
 mod named;
 pub mod pacing;
@@ -31,6 +33,7 @@ pub(crate) use self::circumstances::{SuiteTurn, is_undelayed, vary_circumstances
 pub(crate) use self::conditions::{
     BRIDGE_US, Conditions, Theme, can_check_idle_traffic, draw_idle_traffic,
 };
+pub(crate) use self::late_nodes::delay_nodes;
 pub(crate) use self::named::index_beside_random;
 pub(crate) use self::plan::{EVEN_PPM, SLOW_DISK_PERCENT};
 pub use self::plan::{FRESH_PPM, Plan, apart, event, small};

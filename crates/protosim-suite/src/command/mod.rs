@@ -59,7 +59,9 @@ impl TestCommand {
             valid_days: certificates::valid_days(host.directory.as_ref()),
             within: args.within(),
             max_delay,
-            web_races: args.web_races.then(|| args.database.clone()),
+            hostility: args.hostility(),
+            services: args.services.clone(),
+            web_races: args.web_races,
             take_inventory: inventory::take_in_full,
         };
         Ok(Self { args, host, suite, plan_file })

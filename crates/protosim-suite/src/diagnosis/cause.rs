@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::ValueEnum;
-use protosim_cluster::circumstance::Circumstance;
+use protosim_cluster::circumstance::{Circumstance, NetworkFault, NetworkFaultKind};
 use protosim_cluster::suite::TestResults;
 use protosim_engine::engine::Span;
 use protosim_engine::format::wall;
@@ -35,9 +35,14 @@ pub enum CauseClass {
     Crash,
     /// The test never ends, or waits in vain until a timeout ends it.
     Hang,
+    /// The test passes, but leaves a thread or a goroutine blocked for good.
+    Stuck,
     /// The test fails if its threads or processes are merely reordered, or never recovers from a
     /// pause.
     Race,
+    /// The test fails after a fault that `--tolerates` names. This always fails the command.
+    #[value(skip)]
+    Fault,
     /// No experiment has shown that the failure is harmless. This always fails the command.
     #[value(skip)]
     Unknown,
@@ -53,8 +58,8 @@ pub enum CauseClass {
     Clock,
     /// The test depends on random numbers, hash seeds, or the order of directory entries.
     Randomness,
-    /// The test depends on the number of CPUs, the resolution of file times, the choice of ports, or
-    /// room in the pipe of its output.
+    /// The test depends on the number of CPUs, the resolution of file times, the choice of ports, room
+    /// in the pipe of its output, or on messages that arrive at once.
     Environment,
     /// A pause has used up the test runner's default timeout, as it would for any test. This never
     /// fails the command.
@@ -63,7 +68,7 @@ pub enum CauseClass {
 }
 
 impl Class for CauseClass {
-    const FAILING: &'static str = "crash,hang,race";
+    const FAILING: &'static str = "crash,hang,stuck,race";
 }
 
 impl CauseClass {
@@ -80,6 +85,7 @@ impl CauseClass {
             | Circumstance::ReusedPorts
             | Circumstance::FullPipe => Self::Environment,
             Circumstance::Interleaving(_) | Circumstance::QuickSwitches => Self::Race,
+            Circumstance::NetworkFault(_) => Self::Fault,
         }
     }
 
@@ -93,7 +99,9 @@ impl CauseClass {
         match self {
             Self::Crash => "crash",
             Self::Hang => "hang",
+            Self::Stuck => "stuck",
             Self::Race => "race",
+            Self::Fault => "fault",
             Self::Unknown => "unknown cause",
             Self::Margin => "margin",
             Self::Unconfirmed => "unconfirmed",
@@ -118,6 +126,8 @@ impl CauseClass {
             Self::Hang => {
                 "For a deadlock, take locks in one order. Otherwise, see why the wait never ends."
             }
+            Self::Stuck => "Give each wait a way out, for the case that its partner has given up.",
+            Self::Fault => "Make each request safe to repeat, and reconnect after an error.",
             Self::Margin => "Wait for the event instead of sleeping, or leave a wider margin.",
             Self::Unconfirmed => "To see whether it is only a margin, raise --shrink-limit.",
             Self::Order => {
@@ -196,7 +206,9 @@ impl Cause {
         let verb = match self.class {
             CauseClass::Crash => "crashes",
             CauseClass::Hang => "hangs",
+            CauseClass::Stuck => "leaves a thread blocked",
             CauseClass::Race
+            | CauseClass::Fault
             | CauseClass::Unknown
             | CauseClass::Margin
             | CauseClass::Unconfirmed
@@ -239,6 +251,15 @@ fn condition_of(circumstance: &Circumstance) -> String {
         Circumstance::FullPipe => "if the pipe of its output is full".to_owned(),
         Circumstance::Interleaving(_) => "if its threads are reordered".to_owned(),
         Circumstance::QuickSwitches => "with a short switch interval".to_owned(),
+        Circumstance::NetworkFault(NetworkFault { kind, after, span }) => {
+            let span = wall(span.as_ns());
+            let what = match kind {
+                NetworkFaultKind::Reset => "a connection is reset".to_owned(),
+                NetworkFaultKind::Partition => format!("a port is cut off for {span}"),
+                NetworkFaultKind::Outage => format!("a server is down for {span}"),
+            };
+            format!("if {what} at message {}", after + 1)
+        }
         Circumstance::ExtremeDraw(draw) => {
             let end = if draw.high { "top" } else { "bottom" };
             format!("if its random draw number {} is at the {end} of its range", draw.after + 1)

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | a test that runs at the same time | a race: see `neighbor` |
 //! | only the phase of the clocks | clock: see `phase` |
-//! | a schedule or stalls | a race or a margin: see `timing` and `lateness` |
+//! | a schedule or stalls | a race or a margin: see `timing`, `lateness` and `late_nodes` |
 //! | other tests, or their absence | order: see `order` |
 //! | a [`Circumstance`] | the class of that |
 //! | only the seed | a race if another interleaving passes, and otherwise randomness |
@@ -23,11 +23,11 @@
 
 mod aftermath;
 mod cause;
+mod late_nodes;
 mod lateness;
 mod native;
 mod neighbor;
 mod order;
-mod origin;
 mod phase;
 mod probable_margin;
 mod simulator;
@@ -235,6 +235,7 @@ impl Diagnosis<'_> {
         match self.symptom {
             Symptom::Hang => return CauseClass::Hang,
             Symptom::Crash => return CauseClass::Crash,
+            Symptom::Stuck => return CauseClass::Stuck,
             Symptom::Mistake | Symptom::FailedCheck => {}
         }
 
@@ -243,9 +244,10 @@ impl Diagnosis<'_> {
         let has_date = self.best.cluster.circumstances.iter().any(|circumstance| {
             matches!(circumstance, Circumstance::Date(_) | Circumstance::TimeZone(_))
         });
-        let is_exempt =
-            matches!(trigger, CauseClass::Margin | CauseClass::RunnerTimeout | CauseClass::Order)
-                || trigger == CauseClass::Clock && has_date;
+        let is_exempt = matches!(
+            trigger,
+            CauseClass::Margin | CauseClass::RunnerTimeout | CauseClass::Order | CauseClass::Fault
+        ) || trigger == CauseClass::Clock && has_date;
         if is_exempt {
             return trigger;
         }
@@ -530,7 +532,7 @@ impl Diagnosis<'_> {
         let is_survived = matches!(self.symptom, Symptom::FailedCheck | Symptom::Mistake);
         let needs_tick = is_survived && self.needs_tick();
         let class = if has_date || needs_tick { CauseClass::Clock } else { CauseClass::Race };
-        Cause::new(class, Some("under some thread schedules".to_owned()), &needed)
+        Cause::new(class, Some(late_nodes::race_condition(&self.best)), &needed)
     }
 
     fn randomness(&self) -> Cause {

@@ -54,12 +54,18 @@ impl Simulator for ClusterSimulator<'_> {
     }
 
     fn has_interpreter(&self, test: Option<&str>) -> bool {
+        // A survey of the whole suite would also wait for the tests that are too costly.
+        let load = &self.cluster.config.load;
+        if test.is_none() && load.boots_runner {
+            return load.has_python_runner;
+        }
         let of_test = test.map(|test| self.cluster.survey_of_test(test, None));
         let survey = of_test.as_deref().unwrap_or_else(|| self.cluster.survey());
         survey.sites.iter().any(|site| site.sharing == Sharing::Interpreter)
     }
 
     fn native_command(&self, order: &Order) -> Option<String> {
-        self.command.native_command(order, &self.cluster.config.machines[0].secrets)
+        let config = &self.cluster.config;
+        self.command.native_command(order, &config.machines[config.first_client().index()].secrets)
     }
 }

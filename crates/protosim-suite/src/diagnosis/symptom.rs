@@ -5,17 +5,14 @@
 
 use protosim_cluster::machine::reason;
 use protosim_cluster::property_names::{SANITIZER, TEST};
+use protosim_cluster::suite::BLOCKED_FOR_GOOD;
 use protosim_engine::engine::Span;
 use protosim_engine::format::abridged;
 use protosim_engine::run::{Finding, FindingKind, Outcome, Part};
-
-use super::origin;
+use protosim_workloads::suite::origin;
 
 /// What Go prints instead of hanging.
 const GO_DEADLOCK: &str = "all goroutines are asleep";
-
-/// Go's test runner reports its own timeout as a panic.
-const GO_ALARM: &str = "test timed out";
 
 /// How the panics that Rust itself raises begin in a signature. `Result::unwrap` and `expect` are
 /// missing, because tests use them as assertions, as in `recv_timeout(..).unwrap()`.
@@ -33,28 +30,6 @@ const RUST_ERRORS: [&str; 13] = [
     "overflow when",
     "range end index",
     "range start index",
-];
-
-/// A panic with one of these words may report a deadline of the test, whichever file raises it.
-const DEADLINE_WORDS: [&str; 4] = ["deadline", "elapsed", "timed out", "timeout"];
-
-/// So may an exception with one of these, such as `queue.Empty` after a wait for an item.
-const EXPIRY_WORDS: [&str; 4] = ["Empty", "Full", "Expire", "expire"];
-
-/// The errors that the runtimes of Python, JavaScript and Java raise for a programming mistake, as
-/// they appear in a signature.
-const MISTAKES: [&str; 11] = [
-    "AttributeError",
-    "IndexError",
-    "InvalidStateError",
-    "KeyError",
-    "TypeError",
-    "UnboundLocalError",
-    "ZeroDivisionError",
-    "changed size during iteration",
-    "ConcurrentModificationException",
-    "IndexOutOfBoundsException",
-    "NullPointerException",
 ];
 
 /// How Mocha, Jest and Vitest say that a test has exceeded their default timeout.
@@ -82,6 +57,8 @@ pub(crate) enum Symptom {
     Crash,
     /// It has never ended.
     Hang,
+    /// It has passed, but has left a thread blocked for good.
+    Stuck,
 }
 
 impl Symptom {
@@ -90,6 +67,8 @@ impl Symptom {
             || output(finding).any(|line| line.contains(GO_DEADLOCK))
         {
             Self::Hang
+        } else if without_test(finding).starts_with(BLOCKED_FOR_GOOD) {
+            Self::Stuck
         } else if finding.kind == FindingKind::Panic && is_assertion_of_test(finding) {
             Self::FailedCheck
         } else if finding.kind != FindingKind::Safety
@@ -98,7 +77,7 @@ impl Symptom {
             || is_rust_crash(finding)
         {
             Self::Crash
-        } else if is_mistake(without_test(finding)) || is_exception_of_library(finding) {
+        } else if origin::is_mistake(without_test(finding)) || is_error_of_library(finding) {
             Self::Mistake
         } else {
             Self::FailedCheck
@@ -112,10 +91,12 @@ pub(super) fn has_crashed_or_hung(outcome: &Outcome, finding: &Finding) -> bool 
     own.any(|other| matches!(Symptom::of(other), Symptom::Crash | Symptom::Hang))
 }
 
+/// Go's test runner reports its own timeout as a panic, and so do the watchdogs of many tests. Those are
+/// checks, so the experiments decide whether they show a hang or a margin.
 fn is_go_panic(finding: &Finding) -> bool {
     let is_panic = |line: &str| {
         (line.starts_with("panic: ") || line.starts_with("fatal error: "))
-            && !line.contains(GO_ALARM)
+            && !origin::names_deadline(line)
     };
     if output(finding).any(is_panic) {
         return true;
@@ -123,7 +104,7 @@ fn is_go_panic(finding: &Finding) -> bool {
     // A long output keeps only its ends, so the signature and the stack may be all that is left.
     let error = without_test(finding);
     let has_stack = output(finding).any(|line| line.contains(".go:") && line.contains(" +0x"));
-    has_stack && error.starts_with("panic ") && !error.contains(GO_ALARM)
+    has_stack && error.starts_with("panic ") && !origin::names_deadline(error)
 }
 
 /// Whether a panic comes from Rust itself or from the code under test, and so from no check.
@@ -136,44 +117,20 @@ fn is_rust_crash(finding: &Finding) -> bool {
         return true;
     }
     let mut lines = output(finding);
-    let Some((_, location)) = lines.find_map(|line| line.split_once(" panicked at ")) else {
+    if !lines.any(|line| line.contains(" panicked at ")) {
         return false;
-    };
+    }
     let message = lines.next().unwrap_or_default();
     if is_rust_error(&reason::of(message)) {
         return true;
     }
-    let test = finding.test.as_deref();
-    !names_deadline(message) && test.is_some_and(|test| origin::is_rust_library(location, test))
+    is_error_of_library(finding)
 }
 
-fn names_deadline(error: &str) -> bool {
-    let error = error.to_ascii_lowercase();
-    DEADLINE_WORDS.iter().any(|word| error.contains(word))
-}
-
-/// Whether the code under test has raised an exception in Python or JavaScript, other than to
-/// report a deadline or a broken connection. A late peer explains those.
-fn is_exception_of_library(finding: &Finding) -> bool {
-    let Some(test) = &finding.test else { return false };
+/// Whether the code under test has panicked or raised an exception, other than to report a deadline.
+fn is_error_of_library(finding: &Finding) -> bool {
     let lines = Vec::from_iter(output(finding));
-    if !origin::raising_file(&lines).is_some_and(|file| origin::is_script_library(file, test)) {
-        return false;
-    }
-    // The other lines quote source code, which often has a parameter named `timeout`.
-    let mut errors = lines.into_iter().filter(|line| origin::states_exception(line));
-    !errors.any(|error| {
-        names_deadline(error)
-            || reason::is_of_network(error)
-            || EXPIRY_WORDS.iter().any(|word| error.contains(word))
-    })
-}
-
-/// An assertion may quote a mistake, as in "`AssertionError`: `KeyError` not raised".
-fn is_mistake(error: &str) -> bool {
-    let error = error.to_ascii_lowercase();
-    let is_quoted = ["assert", "expect", "did not raise"].iter().any(|word| error.contains(word));
-    !is_quoted && MISTAKES.iter().any(|mistake| error.contains(&mistake.to_ascii_lowercase()))
+    finding.test.as_ref().is_some_and(|test| origin::library_error(&lines, test).is_some())
 }
 
 /// Whether a process has died because an assertion in its own executable has called `abort` on the
@@ -273,6 +230,7 @@ mod tests {
             ("KeyError: 'job'", Symptom::Mistake),
             ("panic handler was not called", Symptom::FailedCheck),
             ("called `Option::unwrap()` on a `None` value", Symptom::Crash),
+            ("panic: timeout", Symptom::FailedCheck),
             ("panic: send on closed channel", Symptom::Crash),
             ("fatal error: concurrent map writes", Symptom::Crash),
             ("fatal error: all goroutines are asleep - deadlock!", Symptom::Hang),

@@ -18,7 +18,7 @@ use protosim_engine::run::Finding;
 use super::aftermath::{Aftermath, TICK_SLACK, Timing};
 use super::simulator::Simulator;
 use super::symptom::{Symptom, exceeded_default_timeout, has_crashed_or_hung};
-use super::{Cause, CauseClass, Diagnosis, OTHER_SEEDS};
+use super::{Cause, CauseClass, Diagnosis, OTHER_SEEDS, late_nodes};
 
 /// Linux may wake any thread this late, so holds of this length never count as a pause.
 pub(super) const SHORTEST_HOLD: Span = Span::from_us(50);
@@ -64,6 +64,7 @@ pub(super) enum Effect {
 impl Diagnosis<'_> {
     pub(super) fn timing(&mut self) -> Option<Cause> {
         self.remove_circumstances()?;
+        self.separate_nodes_from_threads()?;
         if let Some(cause) = self.tick_between_readings() {
             return Some(cause);
         }
@@ -93,7 +94,8 @@ impl Diagnosis<'_> {
         }
         let passing_hold = self.shorten_pause()?;
         let hold = longest_hold(&self.best);
-        (self.pause > nap && passing_hold.times(2) >= hold).then(|| condition(hold, self.pause))
+        (self.pause > nap && passing_hold.times(2) >= hold)
+            .then(|| condition(late_nodes::delay(&self.best), hold, self.pause))
     }
 
     /// Shortens the holds of the best scenario. A pause of up to `nap` counts as a reordering.
@@ -129,7 +131,7 @@ impl Diagnosis<'_> {
             _ => aftermath,
         };
 
-        let trigger = condition(hold, self.pause);
+        let trigger = condition(late_nodes::delay(&self.best), hold, self.pause);
         let (class, consequence) = if let Some(aftermath) = aftermath {
             consequence(aftermath)
         } else if self.has_seen_worse {
@@ -179,7 +181,10 @@ impl Diagnosis<'_> {
 
     /// The cause of a failure that needs next to no pause.
     fn reordering_only(&mut self) -> Cause {
-        self.shifted_phase().or_else(|| self.lateness()).unwrap_or_else(|| self.race())
+        self.reliance_on_loopback()
+            .or_else(|| self.shifted_phase())
+            .or_else(|| self.lateness())
+            .unwrap_or_else(|| self.race())
     }
 
     fn margin(&self, condition: String) -> Cause {
@@ -262,13 +267,13 @@ fn consequence(aftermath: Aftermath) -> (CauseClass, String) {
 }
 
 /// Several short holds may add up to the pause, or one hold may also cover some work.
-fn condition(hold: Span, pause: Span) -> String {
+fn condition(delay: &str, hold: Span, pause: Span) -> String {
     let length = milliseconds(pause.max(hold));
     if pause < hold.times(2) {
-        return format!("if a thread pauses for {length}");
+        return format!("if {delay} for {length}");
     }
     // Perhaps only one of these holds matters, so the sum alone would overstate the margin.
-    format!("if a thread pauses for {length}, in steps of {}", milliseconds(hold))
+    format!("if {delay} for {length}, in steps of {}", milliseconds(hold))
 }
 
 pub(super) fn change_holds(scenario: &mut Scenario, change: impl Fn(Span) -> Span) {
@@ -325,7 +330,8 @@ mod tests {
 
     #[test]
     fn sum_of_many_holds_comes_with_their_length() {
-        let text = |hold, pause| condition(Span::from_ms(hold), Span::from_ms(pause));
+        let text =
+            |hold, pause| condition("a thread pauses", Span::from_ms(hold), Span::from_ms(pause));
         assert_eq!(text(16, 15), "if a thread pauses for 16 ms");
         assert_eq!(text(16, 237), "if a thread pauses for 240 ms, in steps of 16 ms");
     }

@@ -166,12 +166,8 @@ impl TestQueue {
         let overhead_ns = self.batches.as_ref()?.overhead.mean_ns().unwrap_or_default();
         let length_ns = (OVERHEAD_RATIO * overhead_ns)
             .clamp(budget_ns / LENGTH_PERIOD, budget_ns / LONGEST_PERIOD);
-        let mut candidates = Vec::new();
-        for (index, entry) in self.entries.iter().enumerate() {
-            if let Some(rank) = self.rank(entry).filter(|rank| self.is_batched(entry, rank)) {
-                candidates.push((rank, index));
-            }
-        }
+        let mut candidates = self.candidates();
+        candidates.retain(|(rank, index)| self.is_batched(&self.entries[*index], rank));
         candidates.sort_unstable();
         let Some((first_rank, first)) = candidates.first() else { return Some(Vec::new()) };
         let first = &self.entries[*first];

@@ -27,6 +27,9 @@ const SEQUENTIAL_WEIGHT: u64 = 16;
 /// The same if it has nothing to do with the changed code.
 const UNCHANGED_WEIGHT: u64 = 4;
 
+/// The same if it has failed the command already.
+const FAILED_WEIGHT: u64 = 16;
+
 /// Its time also counts once more for each round without a new interleaving, up to this many times.
 const STALE_WEIGHT_MAX: u64 = 4;
 
@@ -85,7 +88,7 @@ pub(crate) struct Entry {
     /// Whether it only needs to run alone once.
     pub(super) is_plain: bool,
     /// Whether it may share a batch with other tests. One that has failed may disturb them.
-    pub(super) fits_batch: bool,
+    pub(crate) fits_batch: bool,
     /// A schedule that has reached its time limit. It gets another try after the basic ones.
     pub(super) overrun: Option<u64>,
     /// The runs that it has begun, and the most that it may.
@@ -255,6 +258,9 @@ impl Entry {
 
     /// How many times its time counts, once it has had its basic schedules.
     pub(super) fn weight(&self) -> u64 {
+        if self.failure.is_some() {
+            return FAILED_WEIGHT;
+        }
         if self.priority == Priority::Suspect {
             return 1;
         }

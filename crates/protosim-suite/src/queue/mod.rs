@@ -5,6 +5,9 @@
 //! next. Its time counts less if it has threads, if those still meet in new ways, and if it is near
 //! changed code. A test with nothing to vary gets one calm run, which shows whether it passes alone.
 //!
+//! Tests with several nodes are often the costliest ones, and the likeliest to fail. They get a fixed
+//! share of the time before all others, so that many cheap tests cannot crowd them out.
+//!
 //! Cheap tests run in [`batches`] where their runner allows that. Otherwise a thread stays with its
 //! test for a *visit* of several runs, which share a snapshot.
 //!
@@ -13,6 +16,7 @@
 mod batches;
 mod entry;
 mod novelty;
+mod site_tour;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +26,7 @@ use protosim_cluster::suite::{
     CalmResult, Omission, TestEffort, TestProfile, Variation, is_part_of,
 };
 use protosim_engine::engine::{Seed, Span};
+use protosim_search::SiteHolds;
 use protosim_search::nemesis::SUITE_ROUND_LENGTH;
 use tracing::debug;
 
@@ -30,6 +35,7 @@ pub(crate) use self::batches::{Batch, Seat, SeatResult};
 use self::entry::SLOWDOWN;
 pub(crate) use self::entry::{Entry, Priority};
 use self::novelty::Novelty;
+use self::site_tour::SiteTour;
 
 /// Consecutive seeds take turns among this many tactics.
 const ROUND: u64 = SUITE_ROUND_LENGTH as u64;
@@ -45,6 +51,10 @@ const SEQUENTIAL_DIRECTED: u64 = 2;
 /// These two put its threads in opposite orders, and the other directed schedules aim at timers.
 const UNTIMED_DIRECTED: u64 = 2;
 
+/// Each test with nodes gets this many before any gets more. The later ones outlast the timeouts of most
+/// clusters, and explaining all those failures would keep the other tests waiting.
+const FIRST_DIRECTED_OF_NODES: u64 = 2;
+
 /// Sequential tests wait until the concurrent ones have had this many directed schedules.
 const CONCURRENT_HEAD_START: u64 = 2;
 
@@ -58,6 +68,9 @@ const MIN_ALLOWANCE: Span = Span::from_secs(2);
 /// While cheap tests wait for their basic schedules, the directed schedules of costly tests get one in
 /// this many seconds.
 const COSTLY_PERIOD: u64 = 2;
+
+/// Tests with several nodes come first, as long as they have had at most this share of the time.
+const NODES_PERCENT: u64 = 60;
 
 /// The whole suite gets one in this many seconds.
 const SUITE_PERIOD: u64 = 5;
@@ -197,6 +210,7 @@ pub(crate) struct TestQueue {
     entries: Vec<Entry>,
     /// One for each entry.
     novelty: Vec<Novelty>,
+    site_tour: SiteTour,
     /// `None` if each test must run alone.
     batches: Option<Batches>,
     budget: Budget,
@@ -233,6 +247,7 @@ impl TestQueue {
         Self {
             has_concurrent_tests: entries.iter().any(|entry| entry.profile.is_concurrent()),
             novelty: vec![Novelty::default(); entries.len()],
+            site_tour: SiteTour::default(),
             batches: (allows_batches && matches!(budget, Budget::Time(_))).then(Batches::default),
             entries,
             budget,
@@ -250,8 +265,7 @@ impl TestQueue {
     pub(crate) fn take(&mut self, visit: &mut Option<Visit>) -> Option<Work> {
         visit.take_if(|visit| self.is_over(visit));
         if visit.is_none() {
-            let ranks = self.entries.iter().map(|entry| self.rank(entry));
-            let best = ranks.zip(0..).filter_map(|(rank, at)| Some((rank?, at))).min();
+            let best = self.candidates().into_iter().min();
             let date = self.rank_of_date();
             if date.is_some_and(|date| best.as_ref().is_none_or(|(rank, _)| date < *rank)) {
                 return self.take_batch(true).map(Work::Batch);
@@ -271,6 +285,32 @@ impl TestQueue {
         let next = if entry.is_plain { 0 } else { entry.next };
         let schedule = entry.overrun.take_if(|_| may_retry).unwrap_or(next);
         Some(Work::Turn(self.turn(index, schedule)))
+    }
+
+    /// The rank and the index of each test that may run next.
+    fn candidates(&self) -> Vec<(Rank, usize)> {
+        let ranks = self.entries.iter().map(|entry| self.rank(entry));
+        let mut all = Vec::from_iter(ranks.zip(0..).filter_map(|(rank, at)| Some((rank?, at))));
+        let Budget::Time(budget_ns) = self.budget else { return all };
+
+        let with_nodes = self.entries.iter().filter(|entry| entry.profile.has_nodes());
+        let nodes_ns: u64 = with_nodes.map(Entry::spent_ns).sum();
+        if nodes_ns * 100 > self.spent_ns * NODES_PERCENT {
+            return all;
+        }
+        let is_preferred = |entry: &Entry| {
+            entry.profile.has_nodes() && self.ends_in_time(self.run_ns(entry), budget_ns)
+        };
+        let preferred =
+            all.iter().map(|(_, at)| &self.entries[*at]).filter(|own| is_preferred(own));
+        let Some(fewest_runs) = preferred.map(|entry| entry.begun).min() else { return all };
+        all.retain(|(rank, at)| {
+            // Breadth still comes before depth.
+            let is_overdue =
+                matches!(rank, Rank::Directed { .. }) && fewest_runs >= BASIC_SCHEDULES;
+            *rank <= Rank::Suspect || is_overdue || is_preferred(&self.entries[*at])
+        });
+        all
     }
 
     /// Begins the run of one test alone, whatever its place in the queue.
@@ -301,7 +341,10 @@ impl TestQueue {
         let length = if entry.name.is_none() || is_costly || matches!(rank, Rank::Alone(_)) {
             1
         } else if let Rank::Directed { .. } = rank {
-            TestProfile::DIRECTED_SCHEDULES + 1 - entry.next
+            let is_first = entry.profile.has_nodes() && entry.next <= FIRST_DIRECTED_OF_NODES;
+            let last =
+                if is_first { FIRST_DIRECTED_OF_NODES } else { TestProfile::DIRECTED_SCHEDULES };
+            last + 1 - entry.next
         } else {
             u64::MAX
         };
@@ -515,6 +558,15 @@ impl TestQueue {
         self.spent_ns += wall_ns;
     }
 
+    /// Counts the time of the experiments on a failure against the share of the entry with this `index`.
+    /// Those on a failure of the whole suite take dozens of its runs.
+    pub(crate) fn add_experiments(&mut self, index: Option<usize>, wall_ns: u64) {
+        self.spent_ns += wall_ns;
+        if let Some(index) = index {
+            self.entries[index].overhead_ns += wall_ns;
+        }
+    }
+
     /// Notes whether a run of the test with this index, with holds at these `places`, has shown a new
     /// interleaving.
     pub(crate) fn note_interleavings(
@@ -526,6 +578,23 @@ impl TestQueue {
         let is_new = self.novelty[index].add(&effort.switch_sites, places);
         let entry = &mut self.entries[index];
         entry.stale_runs = if is_new { 0 } else { entry.stale_runs + 1 };
+    }
+
+    /// Whether this turn may hold its test at any other of its sites, instead of the one that is next.
+    pub(crate) fn may_move_hold(&self, turn: &Turn) -> bool {
+        let Entry { name, is_pair, profile, next, .. } = &turn.entry;
+        let is_of_test = name.is_some() && !is_pair && profile.is_concurrent();
+        matches!(self.budget, Budget::Time(_)) && is_of_test && turn.schedule == *next
+    }
+
+    /// Gives a turn that is one of the `holds` of its test the one that the whole suite needs most.
+    pub(crate) fn move_hold(&mut self, turn: &mut Turn, holds: &SiteHolds<'_>) {
+        let Some(own) = holds.of_schedule(turn.schedule) else { return };
+        self.site_tour.add(turn.index, holds.places(), holds.passes());
+        if let Some(hold) = self.site_tour.choose(turn.index, own) {
+            turn.schedule = holds.schedule(hold);
+            turn.seed = turn.entry.profile.seed(turn.schedule);
+        }
     }
 
     /// Whether a later schedule may take the place of this turn, if that holds its test elsewhere.
@@ -555,9 +624,24 @@ impl TestQueue {
     pub(crate) fn add_failure(&mut self, turn: &Turn) {
         let entry = &mut self.entries[turn.index];
         entry.failure.get_or_insert(turn.schedule);
-        if entry.name.is_some() {
+        // A concurrent test may have a race of its own, and still be the only way to a bug in the code.
+        if entry.is_sequential_test() {
             entry.limit = entry.limit.min(BASIC_SCHEDULES);
         }
+    }
+
+    /// The next turn of a concurrent `test` that has failed in the whole suite, whatever its place in the
+    /// queue. `None` once it has had its basic schedules.
+    pub(crate) fn urgent_turn(&mut self, test: &str) -> Option<Turn> {
+        let is_named = |entry: &Entry| entry.name.as_ref().is_some_and(|own| is_part_of(test, own));
+        let index = self.entries.iter().position(is_named)?;
+        let entry = &self.entries[index];
+        let is_promising =
+            entry.profile.is_concurrent() && entry.profile.result != CalmResult::Stopped;
+        let is_due =
+            self.has_runs_left(entry) && !entry.has_basic_schedules() && entry.omission.is_none();
+        let next = entry.next;
+        (is_promising && is_due).then(|| self.turn(index, next))
     }
 
     /// Moves a test to the front, because it has failed along with other tests.

@@ -84,6 +84,16 @@ fn costly_tests_get_their_directed_schedules_but_do_not_block_the_others() {
 }
 
 #[test]
+fn costly_test_with_peers_gets_its_share_before_many_cheap_tests() {
+    let mut entries = vec![test(10); 200];
+    entries.push(test(1_000));
+    entries[200].profile.uses.insert(Variation::Peers);
+    let entries = search(entries, |index| if index == 200 { 2_000 } else { 20 });
+    assert_eq!(entries[200].finished(), 30 * NODES_PERCENT / 100);
+    assert!(entries.iter().all(|entry| entry.finished() >= TestProfile::DIRECTED_SCHEDULES));
+}
+
+#[test]
 fn stress_test_skips_the_directed_schedules_that_aim_at_timers() {
     let mut entries = vec![test(2_000)];
     entries.extend(vec![test(10); 60]);

@@ -1,5 +1,6 @@
 //! Chooses the failures that get a full report, and keeps those of single tests quick.
 
+use protosim_cluster::suite::TestProfile;
 use protosim_engine::engine::Span;
 use protosim_harness::cli::{CliError, Conclusion, DEFAULT_SHRINK_LIMIT, REPORTS_MAX};
 use protosim_harness::report::json::FindingRecord;
@@ -9,6 +10,7 @@ use protosim_harness::search::clock::Stopwatch;
 
 use super::shown::Shown;
 use super::{SuiteResults, causes, record, verdicts};
+use crate::summary::TestSummary;
 
 /// The time for shrinking the first flaky test, and each further one. A single test shrinks fast.
 const FIRST_TEST_LIMIT: Span = Span::from_secs(8);
@@ -17,6 +19,9 @@ const FURTHER_TEST_LIMIT: Span = Span::from_secs(3);
 /// After this many reports, or this much time for them, further failures are only listed.
 const QUICK_REPORTS_MAX: usize = 3;
 const QUICK_REPORTS_LIMIT: Span = Span::from_secs(8);
+
+/// Shrinking needs three runs even if its time is up, and those that record the threads are much slower.
+const SLOW_SUITE: Span = Span::from_secs(1);
 
 /// Prints the reports of the worst few failures, and returns a record for each group of signatures.
 /// The `earlier` records have their reports already.
@@ -58,7 +63,12 @@ pub(super) fn report(
             };
             reports += 1;
             let note = summary.cause_of_failure(failure).map(causes::note).unwrap_or_default();
-            let report = conclusion.report(failure, limit, &note, &mut entry.record);
+            let is_of_suite = failure.seed.number() < TestProfile::SEEDS;
+            let report = if is_quick && is_of_suite && is_slow(summary) {
+                conclusion.report_within(failure, limit, &note, &mut entry.record)
+            } else {
+                conclusion.report(failure, limit, &note, &mut entry.record)
+            };
             let text = shown.add(entry.signature, &entry.record.message.description);
             conclusion.args.output.print_text(&format!("{}\n", text.unwrap_or(report)))?;
         }
@@ -66,4 +76,9 @@ pub(super) fn report(
         records.push(entry.record);
     }
     Ok(records)
+}
+
+fn is_slow(summary: &TestSummary) -> bool {
+    let profiles = summary.tests.values().filter_map(|test| test.profile.as_ref());
+    Span::from_ms(profiles.map(|profile| profile.wall_ms).sum()) >= SLOW_SUITE
 }

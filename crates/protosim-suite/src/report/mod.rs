@@ -2,17 +2,20 @@
 //!
 //! `test_table` says how far each test was searched, `verdicts` which ones fail, and `causes` why.
 //! `failures` prints the full reports, of which `shown` leaves out repetitions. `record` and
-//! `junit` write the same results for programs.
+//! `junit` write the same results for programs. `services` suggests the servers that tests may lack.
 
 mod causes;
 mod failures;
 mod junit;
 mod record;
+mod services;
 mod shown;
 mod test_table;
 #[cfg(test)]
 mod tests;
 mod verdicts;
+
+use std::path::Path;
 
 use clap::ValueEnum as _;
 use protosim_cluster::Cluster;
@@ -44,6 +47,8 @@ pub struct SuiteResults {
     tolerated: Vec<CauseClass>,
     /// Whether the cluster runs a test command whose tests cannot run on their own.
     has_unknown_runner: bool,
+    /// Whether it runs a test command without any `--service`.
+    lacks_services: bool,
 }
 
 impl SuiteResults {
@@ -64,6 +69,7 @@ impl SuiteResults {
             summary: TestSummary::default(),
             tolerated,
             has_unknown_runner: config.command.is_some() && !config.load.lists_tests,
+            lacks_services: config.command.is_some() && config.services.is_empty(),
         }
     }
 
@@ -99,6 +105,13 @@ impl SuiteResults {
         if !summary.skipped.is_empty() {
             let names: Vec<_> = summary.skipped.iter().map(String::as_str).collect();
             rows.push(("skipped tests", effects::list(&names, context.is_verbose)));
+        }
+        let has_broken_test =
+            summary.tests.values().any(|test| test.failed > 0 && test.passed == 0);
+        if self.lacks_services
+            && (runs.passed == 0 || has_broken_test || !summary.skipped.is_empty())
+        {
+            rows.extend(services::hint(Path::new(".")));
         }
         rows
     }

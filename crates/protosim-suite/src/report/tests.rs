@@ -23,6 +23,7 @@ fn search_of(tests: &[&str]) -> Searched {
 /// The context with which a search ends, if an `order` is only a warning.
 fn concluded(searched: &Searched, known: &[&str]) -> SweepContext {
     let results = SuiteResults {
+        lacks_services: false,
         summary: searched.summary.clone(),
         tolerated: vec![CauseClass::Order, CauseClass::RunnerTimeout],
         has_unknown_runner: false,

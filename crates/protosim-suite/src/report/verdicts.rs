@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use protosim_cluster::suite::TestCounts;
-use protosim_engine::format::{count, counted, signature};
+use protosim_engine::format::{count, counted, signature, wall};
 use protosim_harness::report::effects::{self, Row};
 use protosim_harness::report::summary::Summary;
 use protosim_harness::report::text::SweepContext;
@@ -21,6 +21,9 @@ pub(crate) const MIN_FAILURES: u64 = 8;
 
 /// How many warnings of each class are listed without `--verbose`.
 const WARNINGS_SHOWN: usize = 10;
+
+/// More margins than this are folded into one line. A suite of timed tests has dozens.
+const MARGINS_SHOWN: usize = 3;
 
 /// How bad a failure is, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +48,7 @@ pub(super) fn severity(results: &SuiteResults, runs: &Summary, found: u64) -> Se
         None => Severity::Error(match Symptom::of(&runs.failures[&found][0].finding) {
             Symptom::Crash => CauseClass::Crash,
             Symptom::Hang => CauseClass::Hang,
+            Symptom::Stuck => CauseClass::Stuck,
             Symptom::FailedCheck | Symptom::Mistake => CauseClass::Unknown,
         }),
     }
@@ -131,6 +135,13 @@ pub(super) fn rows(results: &SuiteResults, runs: &Summary, context: &SweepContex
     let verdicts = verdicts(results, runs, context);
     for group in verdicts.chunk_by(|one, other| one.severity == other.severity) {
         let (class, shown) = match group[0].severity {
+            Severity::Warning(class @ (CauseClass::Margin | CauseClass::Unconfirmed))
+                if group.len() > MARGINS_SHOWN && !context.is_verbose =>
+            {
+                warned.push(class.name());
+                rows.push((class.name(), folded_margins(results, group)));
+                continue;
+            }
             Severity::Error(class) => (class, group.len()),
             Severity::Warning(class) => {
                 warned.push(class.name());
@@ -162,6 +173,19 @@ pub(super) fn rows(results: &SuiteResults, runs: &Summary, context: &SweepContex
         rows.push(("only warnings", format!("{} (see --fail-on)", warned.join(", "))));
     }
     rows
+}
+
+/// One line for many margins, which names the narrowest one.
+fn folded_margins(results: &SuiteResults, verdicts: &[Verdict<'_>]) -> String {
+    let pauses = verdicts.iter().filter_map(|verdict| {
+        let cause = results.summary.cause(*verdict.signatures.first()?)?;
+        Some((cause.pause?, verdict.test?.0))
+    });
+    let mut text = format!("{} fail after a pause", counted(verdicts.len() as u64, "test"));
+    if let Some((pause, test)) = pauses.min() {
+        text += &format!(", the first one after {}: {test}", wall(pause.as_ns()));
+    }
+    text + " (-v lists all)"
 }
 
 /// The line of a flaky test, and the notes below it.

@@ -210,6 +210,9 @@ impl TestSearch<'_> {
 
         let section = &mut scenario.cluster;
         section.order = Some(Order::of(tests.into_iter().map(|(name, _)| name).collect()));
+        for Seat { name, profile, .. } in members.clone() {
+            section.leftovers.extend(profile.leftovers.clone().map(|usual| (name.clone(), usual)));
+        }
         section.batch = Some(members.map(|seat| seat.name.clone()).collect());
         if let Some(date) = batch.date {
             section.boot = true;

@@ -11,6 +11,7 @@ use protosim_harness::cli::interrupt::is_interrupted;
 use protosim_harness::cli::{Setup, deadline};
 use protosim_harness::search::clock::Stopwatch;
 
+use super::stop_rule::DEFAULT_DURATION;
 use crate::command::TestCommand;
 use crate::diagnosis::{Attempt, Candidate, Cause, ClusterSimulator, Diagnoser, below_margin};
 
@@ -18,6 +19,9 @@ use crate::diagnosis::{Attempt, Candidate, Cause, ClusterSimulator, Diagnoser, b
 /// take longer. The proof of a margin needs about twenty runs.
 const LIMIT: Span = Span::from_secs(15);
 const LIMIT_RUNS: u64 = 30;
+
+/// All failures together get at most one in this many seconds of a long search for such slow runs.
+const RESERVE_PERIOD: u64 = 5;
 
 /// Without `--shrink-limit`, all experiments end this long after the search. A failure without a
 /// cause fails the command, so stopping on time would turn the last warnings into errors.
@@ -31,6 +35,8 @@ pub(super) struct Experiments<'a> {
     cluster: &'a Arc<Cluster>,
     command: &'a TestCommand,
     diagnoser: Diagnoser<'a>,
+    /// The time that is left for experiments which exceed their usual limit.
+    reserve_ns: u64,
     pub(super) overtime: Arc<Overtime<'a>>,
 }
 
@@ -69,7 +75,9 @@ impl<'a> Experiments<'a> {
         // Zero turns off shrinking, but the exit code still depends on the causes.
         let shrink_limit = setup.args.conclusion.shrink_limit;
         let length = shrink_limit.filter(|limit| !limit.is_zero()).unwrap_or(OVERTIME);
+        let reserve = |duration_ns: u64| DEFAULT_DURATION.as_ns().max(duration_ns / RESERVE_PERIOD);
         Self {
+            reserve_ns: setup.args.search.duration.map_or(u64::MAX, reserve),
             cluster,
             command,
             diagnoser: Diagnoser::new(&cluster.config, inventory),
@@ -85,8 +93,9 @@ impl<'a> Experiments<'a> {
         let overtime = &self.overtime;
         let stopwatch = Stopwatch::start();
         let mut scenario = self.cluster.draw(failure.seed, &Overrides::default());
-        let limit = LIMIT.max(overtime.length).max(Span::from_ns(*wall_ns).times(LIMIT_RUNS));
-        let is_over = || stopwatch.ns() >= limit.as_ns() || overtime.is_over();
+        let usual = LIMIT.max(overtime.length).as_ns();
+        let limit = usual + (wall_ns * LIMIT_RUNS).saturating_sub(usual).min(self.reserve_ns);
+        let is_over = || stopwatch.ns() >= limit || overtime.is_over();
 
         let simulator = &mut ClusterSimulator::new(self.cluster, self.command);
         let cancellation = &overtime.setup.system.cancellation;
@@ -101,6 +110,7 @@ impl<'a> Experiments<'a> {
             self.diagnoser.diagnose(simulator, scenario.clone(), &failure.finding, test.as_deref())
         });
         let is_cut_short = is_over();
+        self.reserve_ns = self.reserve_ns.saturating_sub(stopwatch.ns().saturating_sub(usual));
         match result {
             Some((cause, scenario)) => {
                 Attempt::Found(Cause { is_cut_short, ..cause }, Box::new(scenario))

@@ -73,6 +73,9 @@ impl Search<'_> {
         let mut history =
             self.rule.map(|_| TestHistory::load(system, Changes::of_current_directory()));
         let mut entries = self.entries_of_tests(slice, &mut history);
+        for entry in &mut entries {
+            entry.fits_batch &= !cluster.config.is_hostile_to(&entry.profile);
+        }
         if slice.index == 1
             && let Some(whole) = whole_suite(self.inventory, inventory_ns, can_reorder)
         {

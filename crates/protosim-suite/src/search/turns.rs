@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use protosim_cluster::Cluster;
 use protosim_cluster::suite::{CalmResult, DIRECTED, TestProfile, TestResults};
-use protosim_engine::engine::Seed;
+use protosim_engine::engine::{Seed, Span};
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{Outcome, Purpose, Verdict};
 use protosim_engine::scenario::Overrides;
@@ -22,6 +22,7 @@ use protosim_harness::search::clock::Stopwatch;
 use protosim_harness::search::parallel::unordered;
 use protosim_harness::search::sweep::{CHECK_EVERY, SweepPlan, is_discarded, run_again};
 use protosim_harness::search::thread_meter::ThreadMeter;
+use protosim_search::SiteHolds;
 
 use super::batches::Lead;
 use super::margins::{Margin, Margins, Source};
@@ -40,6 +41,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A stale place still gets some holds, because a later visit there may be the one that matters.
 const STALE_SCHEDULES_SKIPPED: u32 = 2;
+
+/// The experiments on a failure of the whole suite take about thirty of its runs. If one run takes this long,
+/// the failed tests first get the time of a few such runs for themselves.
+const SLOW_SUITE_RUN: Span = Span::from_ms(500);
+const ALONE_SUITE_RUNS: u64 = 3;
 
 /// An outcome, and its wall time in nanoseconds.
 pub(super) type Timed = (Outcome, u64);
@@ -243,6 +249,7 @@ impl<'a> TestSearch<'a> {
             let mut outcomes = all.iter().flat_map(|finished| &finished.runs);
             let has_failure = outcomes.any(|(outcome, _)| outcome.finding().is_some());
             let _worker = has_failure.then(|| self.reserve_worker());
+            let index = all.iter().rev().find_map(|finished| Some(finished.turn.as_ref()?.0.index));
             let stopwatch = Stopwatch::start();
             for Finished { turn, runs } in all {
                 if let Some(failing) = Vec::from_iter(runs.iter().map(&mut *done)).pop()
@@ -252,7 +259,7 @@ impl<'a> TestSearch<'a> {
                 }
             }
             if has_failure {
-                self.state().queue.add_time(stopwatch.ns());
+                self.state().queue.add_experiments(index, stopwatch.ns());
             }
             if let Some(runs_ns) = margin_ns {
                 self.state().margins.close(runs_ns + stopwatch.ns());
@@ -297,12 +304,45 @@ impl<'a> TestSearch<'a> {
             },
             Task::Work(Work::Batch(batch)) => self.run_batch(runner, batch),
             Task::Work(Work::Turn(turn)) => {
-                let turn = self.with_fresh_places(turn);
+                let turn = self.with_rare_site(self.with_fresh_places(turn));
                 let (_, finished) = self.run_turn(runner, turn, visit.as_mut());
-                Vec::from_iter(self.postpone_margin(finished))
+                let mut all = self.try_failed_tests_alone(runner, &finished);
+                all.extend(self.postpone_margin(finished));
+                all
             }
         };
         Done { all, margin_ns: is_margin.then(|| stopwatch.ns()) }
+    }
+
+    /// Looks for the failures of a slow run of the whole suite in their own tests. If a test fails in the same
+    /// way alone, that run comes first, and its cheap experiments usually explain both.
+    fn try_failed_tests_alone(&self, runner: &mut Runner, finished: &Finished) -> Vec<Finished> {
+        let mut all = Vec::new();
+        let (Some((turn, _)), Some((outcome, wall_ns))) = (&finished.turn, finished.runs.last())
+        else {
+            return all;
+        };
+        // With `--seeds`, the results must not depend on measured times.
+        let has_budget = turn.time_limit.is_some();
+        if turn.entry.name.is_some() || *wall_ns < SLOW_SUITE_RUN.as_ns() || !has_budget {
+            return all;
+        }
+
+        let stopwatch = Stopwatch::start();
+        for finding in outcome.findings() {
+            let Some(test) = blamed_test(outcome, finding) else { continue };
+            while stopwatch.ns() < ALONE_SUITE_RUNS * wall_ns && !(self.plan.is_over)() {
+                let Some(turn) = self.state().queue.urgent_turn(test) else { break };
+                let (_, alone) = self.run_turn(runner, turn, None);
+                let is_same = |(run, _): &Timed| run.findings().any(|own| own.is_form_of(finding));
+                if alone.runs.iter().any(is_same) {
+                    all.push(alone);
+                    break;
+                }
+                all.extend(self.postpone_margin(alone));
+            }
+        }
+        all
     }
 
     /// Makes the runs of a turn wait if they show a probable margin. Otherwise returns them.
@@ -340,6 +380,20 @@ impl<'a> TestSearch<'a> {
             let places = self.places_of(turn.seed);
             let Some(next) = self.state().queue.replace_if_stale(&turn, &places) else { break };
             turn = next;
+        }
+        turn
+    }
+
+    /// Moves the long hold of a directed schedule to a site that other tests have left out.
+    fn with_rare_site(&self, mut turn: Turn) -> Turn {
+        let config = &self.cluster.config;
+        if SiteHolds::may_include(config, turn.seed.number() % TestProfile::SEEDS)
+            && self.state().queue.may_move_hold(&turn)
+            && let Some(test) = &turn.entry.name
+        {
+            let survey = self.cluster.survey_of_test(test, None);
+            let holds = SiteHolds::new(config, &survey.sites, &survey.timeouts);
+            self.state().queue.move_hold(&mut turn, &holds);
         }
         turn
     }

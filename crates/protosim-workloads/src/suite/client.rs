@@ -4,6 +4,7 @@
 //! A *control request*, such as `curl protosim/kill/db`, asks for a fault. The agent cannot reach
 //! other machines, so it queues the request until the workload sends `Respond`.
 
+mod afterwards;
 mod stepping;
 
 use std::any::Any;
@@ -16,9 +17,12 @@ use protosim_cluster::WarningSign;
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
 use protosim_cluster::suite::{Overlap, TestEffort};
 use protosim_cluster::workload::Gate;
+use protosim_config::KnownService;
 use protosim_engine::engine::{Seed, Time};
+use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{Exit, Job, Packet, Stream};
 
+pub(super) use self::afterwards::Afterwards;
 use self::stepping::Mode;
 pub(super) use self::stepping::{AddNeighbor, Begin, OpenGate, WithoutPlugins};
 use super::attachment::Attachments;
@@ -26,6 +30,7 @@ use super::console;
 use super::contacts::Contacts;
 use super::control::Control;
 use super::failure::{Exposure, violation};
+use super::harness::Harness;
 use super::launch::{Launch, Reporting, Scope};
 use super::neighbor::{self, Neighbor};
 use super::own_schedules::OwnSchedules;
@@ -33,7 +38,7 @@ use super::plugin::{FAILED_CHECK, PluginEvent, Report, write_resume_file};
 use super::results::{self, Test, TestStatus};
 use super::running::Running;
 use super::witness::Witness;
-use super::{junit, pytest, web};
+use super::{junit, limitation, pytest, web};
 
 /// The name of the suite among the commands of its machine.
 pub(super) const COMMAND: &str = "suite";
@@ -100,6 +105,7 @@ pub(super) struct SuiteRunner {
     reporting: Reporting,
     mode: Mode,
     own_schedules: Option<OwnSchedules>,
+    afterwards: Afterwards,
     /// What the only test of a compiled suite has yielded.
     efforts: BTreeMap<String, TestEffort>,
     variables: Vec<(&'static str, String)>,
@@ -215,6 +221,7 @@ impl SuiteRunner {
             tests = written;
             is_complete = true;
         }
+        let ignores_exit = self.amend(running, &mut tests);
         self.names_tests |=
             is_complete || !tests.is_empty() || running.console.summaries.has_empty_run;
         self.has_run_tests |= running.console.summaries.has_run_tests()
@@ -232,7 +239,7 @@ impl SuiteRunner {
             && matches!(exited.exit, Exit::Code(..FIRST_SHELL_ERROR));
         // A test that calls `exit(0)` keeps all later ones from running.
         let is_clean = exited.is_success() && !(reporting == Reporting::Plugin && has_aborted);
-        if !is_clean && !is_explained {
+        if !is_clean && !is_explained && !ignores_exit {
             let culprit = running.culprit(exited.last_lines());
             if self.inventory().is_some_and(|inventory| !inventory.unfinished().is_empty()) {
                 // The other tests still get their turn.
@@ -263,6 +270,36 @@ impl SuiteRunner {
             machine.emit(violation);
         }
     }
+
+    /// Passes on the time, and any assertion that has failed in the latest step.
+    fn inform_witness(&mut self, machine: &mut Machine) {
+        if self.running.is_some() && !self.afterwards.has_begun() {
+            self.witness.note_time(machine);
+        }
+        if let (Mode::Single(_), Some(running)) = (&self.mode, &self.running)
+            && let Some(function) = running.launch.harness.and_then(Harness::failure_function)
+            && machine.kernel.count_visits(function) > 0
+        {
+            self.witness.note_final_check(machine);
+        }
+        if std::mem::take(&mut self.has_failed_check) {
+            self.witness.note_check(machine);
+        }
+    }
+}
+
+/// Tells the user about each known service that a launch has tried to reach. Its tests may only have
+/// skipped themselves, or may never have begun.
+fn mark_missing_services(machine: &mut Machine, exited: &Exited) {
+    let mut services =
+        Vec::from_iter(machine.kernel.refusing_ports().filter_map(KnownService::on_port));
+    if !exited.is_success() {
+        services.extend(KnownService::with_socket_in(&exited.last_lines()));
+    }
+    for service in services {
+        let name = format!("{NOT_SIMULATED}{}", limitation::how_to_get(&service));
+        machine.emit(Event::Mark { name, is_reached: true });
+    }
 }
 
 /// libtest-mimic lists its tests as libtest does, but accepts only one name, and cannot shuffle.
@@ -279,13 +316,11 @@ impl Agent for SuiteRunner {
         for event in self.web_events.drain(..) {
             machine.emit(event);
         }
-        if self.running.is_some() {
-            self.witness.note_time(machine);
-        }
-        if std::mem::take(&mut self.has_failed_check) {
-            self.witness.note_check(machine);
-        }
+        self.inform_witness(machine);
         // The violation waits for the other tests, and the search may end first.
+        if self.afterwards.ignores_assertions {
+            self.newly_failed.clear();
+        }
         for test in self.newly_failed.drain(..) {
             let text = format!("The test `{test}` has failed.");
             machine.warning_signs.push(WarningSign::Wrong { subject: test, text });
@@ -322,8 +357,9 @@ impl Agent for SuiteRunner {
         // The plugin goes on in the next step. Otherwise one step could last for the whole suite.
         self.answer_reports(machine);
         self.stop_stuck_test(machine);
+        self.give_up_disrupted_test(machine);
         if self.running.is_some() {
-            return false;
+            return self.linger_at_exit(machine);
         }
         let Some(launch) = self.next_launch(machine) else {
             if self.waiting.is_empty() {
@@ -341,12 +377,15 @@ impl Agent for SuiteRunner {
         self.attachments.expect(&launch.runners);
         self.witness.note_progress(machine);
         self.running = Some(Running::new(launch, &machine.supervisor.config));
-        machine.supervisor.start(&mut machine.kernel, Purpose::Main, program)
+        let has_started = machine.supervisor.start(&mut machine.kernel, Purpose::Main, program);
+        self.close_exit_gate(machine);
+        has_started
     }
 
     fn deadline(&self) -> Option<u64> {
         if self.has_started {
-            return self.test_deadline();
+            let of_test = || self.test_deadline().or_else(|| self.disrupted_test_deadline());
+            return self.afterwards.deadline().or_else(of_test);
         }
         self.gate.is_none().then_some(START_NS)
     }
@@ -410,6 +449,9 @@ impl Agent for SuiteRunner {
         if let Some(own_schedules) = message.downcast_ref::<OwnSchedules>() {
             self.own_schedules = Some(own_schedules.clone());
         }
+        if let Some(afterwards) = message.downcast_ref::<Afterwards>() {
+            self.afterwards = afterwards.clone();
+        }
         if let Some(begin) = message.downcast_ref() {
             self.begin(machine, begin);
         }
@@ -420,7 +462,7 @@ impl Agent for SuiteRunner {
 
     fn on_sent(&mut self, now: u64, packet: &Packet) {
         self.contacts.on_sent(Time::from_ns(now), packet);
-        self.witness.note_packet();
+        self.witness.note_packet(packet);
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, _: Stream, line: &str) -> bool {
@@ -436,6 +478,7 @@ impl Agent for SuiteRunner {
             self.attachments.read_output(line);
         }
         if running.launch.reporting != Reporting::Plugin {
+            running.panics.read(line);
             if let Some(test) = running.console.read(line) {
                 self.witness.note_failure(machine, running.qualify(&test));
             }
@@ -497,7 +540,14 @@ impl Agent for SuiteRunner {
             return neighbor.note_exit();
         }
         let Some(mut running) = self.running.take() else { return };
-        self.witness.note_time(machine);
+        machine.kernel.open_exit_gate();
+        if !self.afterwards.has_begun() {
+            self.witness.note_time(machine);
+        }
+        // A suite in a file gets its servers from that file.
+        if !self.launches.is_empty() {
+            mark_missing_services(machine, exited);
+        }
         self.last_culprit = running.current_test();
         if let Mode::Single(test) = &self.mode {
             let switch_sites = machine.kernel.take_switch_sites();

@@ -4,6 +4,7 @@
 //! Where faults break connections, a network error has no name: any test can meet such a fault.
 
 use protosim_cluster::machine::{Event, reason};
+use protosim_cluster::suite::BLOCKED_FOR_GOOD;
 use protosim_engine::run::{Description, FindingKind, Part};
 
 use super::results::{Test, TestStatus};
@@ -67,6 +68,9 @@ pub(super) fn hang(name: &str) -> Event {
 /// The name of a failed test with the error in its output.
 pub(super) fn place(name: &str, output: &str, exposure: Exposure) -> String {
     let lines: Vec<_> = output.lines().filter(|line| !line.trim().is_empty()).collect();
+    if let Some(first) = lines.first().filter(|line| line.starts_with(BLOCKED_FOR_GOOD)) {
+        return format!("`{name}`: {first}");
+    }
     match error(&lines) {
         Some(error) if error == NETWORK_ERROR && exposure == Exposure::Faults => {
             format!("any test: {error}")

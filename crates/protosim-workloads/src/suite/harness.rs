@@ -4,7 +4,10 @@ use protosim_cluster::scenario::Order;
 use serde::{Deserialize, Serialize};
 
 /// The options of libtest that still apply to a test that is named exactly.
-const LIBTEST_KEPT: [&str; 2] = ["--ignored", "--include-ignored"];
+const LIBTEST_KEPT: [&str; 3] = ["--ignored", "--include-ignored", SHOW_OUTPUT];
+
+/// Makes libtest print the output of a test that passes. A thread may have panicked all the same.
+pub(super) const SHOW_OUTPUT: &str = "--show-output";
 
 /// Without this variable, only a nightly libtest can shuffle.
 pub(super) const UNSTABLE_OPTIONS: &str = "RUSTC_BOOTSTRAP";
@@ -21,6 +24,24 @@ pub enum Harness {
 }
 
 impl Harness {
+    /// The function with which its process begins to exit. Other threads can safely go on meanwhile, except
+    /// in C++, where they may use the variables of `main`.
+    pub(super) const fn exit_function(self) -> Option<&'static str> {
+        match self {
+            Self::Libtest => Some("libc.so.6!exit+0x0"),
+            Self::Go => Some("os.Exit"),
+            Self::GoogleTest => None,
+        }
+    }
+
+    /// The function that marks a test as failed, if its output does not show when that happens.
+    pub(super) const fn failure_function(self) -> Option<&'static str> {
+        match self {
+            Self::Go => Some("testing.(*common).Fail"),
+            Self::Libtest | Self::GoogleTest => None,
+        }
+    }
+
     /// Makes a command print the tests that it selects, instead of running them.
     pub(super) fn list(self, arguments: &mut Vec<String>) {
         match self {

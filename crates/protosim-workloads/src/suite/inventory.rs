@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use protosim_cluster::machine::{Machine, coarse_time};
-use protosim_cluster::suite::{CalmResult, Overlap, TestEffort, TestProfile, Variation};
+use protosim_cluster::suite::{CalmResult, Leftovers, Overlap, TestEffort, TestProfile, Variation};
 use protosim_engine::engine::Span;
 use protosim_kernel::Totals;
 
@@ -53,6 +53,10 @@ struct Begun {
     is_parallel: bool,
     /// The real time at which it had its shared fixtures.
     ready_at: Option<Duration>,
+    /// Its last reading and its real time in milliseconds, if its process has outlived it.
+    end: Option<(Reading, u64)>,
+    leftovers: Option<Leftovers>,
+    panics: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -77,6 +81,8 @@ pub(super) struct Inventory {
     pub(super) can_recheck: bool,
     /// The goroutines that the current executable starts without any test.
     idle_goroutines: u64,
+    /// The functions in which the tests of a runner with a plugin have left threads so far.
+    left_in_process: BTreeSet<String>,
 }
 
 impl Inventory {
@@ -93,6 +99,7 @@ impl Inventory {
             excluded_at_start: without.len() as u64,
             excluded: without,
             idle_goroutines: 0,
+            left_in_process: BTreeSet::new(),
         }
     }
 
@@ -131,8 +138,48 @@ impl Inventory {
                 .record_shared_resources(self.overlap == Overlap::Threads || is_go_listing);
         }
         let before = Reading::of(machine, harness);
-        self.begun
-            .insert(test, Begun { before, harness, file, is_parallel: false, ready_at: None });
+        let begun = Begun {
+            before,
+            harness,
+            file,
+            is_parallel: false,
+            ready_at: None,
+            end: None,
+            leftovers: None,
+            panics: BTreeSet::new(),
+        };
+        self.begun.insert(test, begun);
+    }
+
+    /// Stops measuring a test that has passed, so that its process can linger. Returns false if it has
+    /// nothing that could linger.
+    pub(super) fn pause(&mut self, machine: &mut Machine, test: &str) -> bool {
+        let Some(begun) = self.begun.get_mut(test) else { return false };
+        let after = Reading::of(machine, begun.harness);
+        // The test itself has one goroutine.
+        let spawned = after.goroutines - begun.before.goroutines;
+        if begun.harness == Some(Harness::Go) && spawned <= self.idle_goroutines + 1 {
+            return false;
+        }
+        begun.end = Some((after, millis_since(begun.ready_at)));
+        true
+    }
+
+    pub(super) fn note_leftovers(&mut self, test: &str, mut leftovers: Leftovers) {
+        let Some(begun) = self.begun.get_mut(test) else { return };
+        // A library may start its worker only once, and does so for this test if that runs alone.
+        if begun.harness.is_none() {
+            self.left_in_process.append(&mut leftovers.functions);
+            leftovers.functions.clone_from(&self.left_in_process);
+        }
+        begun.leftovers = Some(leftovers);
+    }
+
+    /// Notes that a test has survived a panic or an exception in this file.
+    pub(super) fn note_panic(&mut self, test: &str, file: String) {
+        if let Some(begun) = self.begun.get_mut(test) {
+            begun.panics.insert(file);
+        }
     }
 
     /// Notes that a test of Go has called `t.Parallel`.
@@ -165,15 +212,18 @@ impl Inventory {
         result: CalmResult,
         parts: u64,
     ) -> Option<&mut TestProfile> {
-        let Begun { before, harness, file, is_parallel, ready_at } = self.begun.remove(test)?;
+        let Begun { before, harness, file, is_parallel, ready_at, end, leftovers, panics } =
+            self.begun.remove(test)?;
         self.excluded.insert(test.to_owned());
         let position = self.excluded_at_start + self.profiles.len() as u64;
         let resources = machine.kernel.take_shared_resources();
         self.efforts.insert(test.to_owned(), TestEffort { resources, ..TestEffort::default() });
-        let after = Reading::of(machine, harness);
+        let (after, wall_ms) =
+            end.unwrap_or_else(|| (Reading::of(machine, harness), millis_since(ready_at)));
         let threads = after.totals.threads - before.totals.threads;
         let has_processes = after.totals.processes > before.totals.processes;
         let entropy_reads = after.totals.entropy_reads - before.totals.entropy_reads;
+        let messages = after.totals.messages - before.totals.messages;
         let (has_threads, is_random) = match harness {
             // It gives the test a thread, and has a hash table.
             Some(Harness::Libtest) => (threads > 1, entropy_reads > 1),
@@ -195,14 +245,26 @@ impl Inventory {
             (Variation::Threads, has_threads),
             (Variation::Processes, has_processes),
             (Variation::Timers, after.idle_ns > before.idle_ns + sync_ns + MIN_SLEEP.as_ns()),
-            (Variation::Sockets, after.totals.binds > before.totals.binds),
+            (Variation::Sockets, after.totals.binds > before.totals.binds || messages > 0),
+            (Variation::Peers, after.totals.local_messages > before.totals.local_messages),
             (Variation::Randomness, is_random),
         ];
         let new = TestProfile { position, ..TestProfile::default() };
         let profile = self.profiles.entry(test.to_owned()).or_insert(new);
         profile.result = profile.result.max(result);
         profile.uses.extend(evidence.iter().filter(|(_, is_used)| *is_used).map(|(used, _)| *used));
-        profile.wall_ms = millis_since(ready_at);
+        profile.threads = match harness {
+            Some(Harness::Go) => {
+                (after.goroutines - before.goroutines).saturating_sub(self.idle_goroutines + parts)
+            }
+            Some(Harness::Libtest | Harness::GoogleTest) | None => threads,
+        };
+        profile.messages = messages;
+        profile.syncs = after.totals.syncs - before.totals.syncs;
+        let is_compared = result == CalmResult::Passed && profile.is_concurrent();
+        profile.leftovers =
+            leftovers.filter(|_| is_compared).map(|own| Leftovers { panics, ..own });
+        profile.wall_ms = wall_ms;
         profile.file = file;
         profile.is_parallel = is_parallel;
         Some(profile)

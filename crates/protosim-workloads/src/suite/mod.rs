@@ -3,7 +3,8 @@
 //! The command must exit with 0. Each failed test in its JUnit XML or its output is a finding.
 //! Tests can also inject faults themselves, through an HTTP server on their machine.
 //!
-//! `table` reads the keys in `protosim.toml`, and `standalone` builds a cluster without that file.
+//! `table` reads the keys in `protosim.toml`, and `standalone` builds a cluster without that file,
+//! with the `services` that the user has named.
 //! `client` starts each `launch`. `junit`, `console` and `plugin` read the `results`, which
 //! `failure` and `limitation` explain. `summaries` tells whether any test has run, and `witness`
 //! what the kernel has seen when one failed.
@@ -14,11 +15,13 @@
 //! `own_schedules` gives each test of a batch its own delays, and a `neighbor` runs beside a single
 //! test. `attachment` notices a plugin that has failed to attach.
 //!
+//! A test that passes may still have done harm. Its process can `linger` to show blocked threads, and its
+//! output may have `panics`, whose `origin` is either the test or the code under test.
+//!
 //! The calm run shows which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
 //!
-//! For races between requests, `web` has the plugins that record those within a test's process, and
-//! `databases` the servers of `protosim test`.
+//! For races between requests, `web` has the plugins that record those within a test's process.
 //!
 //! `control` is the HTTP server, and `injection` carries out each `fault_request`. `workload`
 //! connects these to the phases of a run, and `real_run` reads the results of one on Docker.
@@ -28,7 +31,6 @@ mod client;
 mod console;
 mod contacts;
 mod control;
-mod databases;
 mod declared_names;
 mod failure;
 mod fault_request;
@@ -38,14 +40,18 @@ mod inventory;
 mod junit;
 mod launch;
 mod limitation;
+mod linger;
 mod native;
 mod neighbor;
+pub mod origin;
 mod own_schedules;
+mod panics;
 mod plugin;
 pub mod pytest;
 mod real_run;
 mod results;
 mod running;
+mod services;
 mod standalone;
 mod summaries;
 mod table;
@@ -54,12 +60,12 @@ mod web;
 mod witness;
 mod workload;
 
-pub use self::databases::{DatabaseSource, DatabaseUrl};
 pub use self::fault_request::FaultRequest;
 pub use self::harness::Harness;
 pub use self::launch::{Launch, Reporting, Scope};
 pub use self::native::NativeRunner;
 pub use self::plugin::RESUME_FILE;
 pub use self::real_run::failed_tests;
+pub use self::services::ServiceSource;
 pub use self::standalone::Standalone;
 pub(crate) use self::table::REGISTRATION;

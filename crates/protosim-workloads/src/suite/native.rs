@@ -27,6 +27,13 @@ pub enum NativeRunner {
         /// Whether further arguments follow, which the module may need or may take for tests.
         has_own_arguments: bool,
     },
+    /// Django's `manage.py test`.
+    Django {
+        /// The command, up to and including `test`.
+        words: Vec<String>,
+        /// Its further options and labels.
+        options: Vec<String>,
+    },
     /// `go test`.
     Go(Vec<String>),
     /// An executable with GoogleTest.
@@ -44,11 +51,21 @@ pub enum NativeRunner {
 impl NativeRunner {
     pub(super) const fn reordering(&self) -> Reordering {
         match self {
-            Self::Pytest(_) | Self::Unittest(_) | Self::UnittestMain { .. } => Reordering::Listed,
+            Self::Pytest(_)
+            | Self::Unittest(_)
+            | Self::UnittestMain { .. }
+            | Self::Django { .. } => Reordering::Listed,
             Self::Go(_) | Self::GoogleTest(_) => Reordering::Shuffled,
             Self::Cargo(_) => Reordering::Reshuffled,
             Self::Node(_) | Self::Maven(_) | Self::Unfiltered => Reordering::Grouped,
         }
+    }
+
+    pub(super) const fn is_python(&self) -> bool {
+        matches!(
+            self,
+            Self::Pytest(_) | Self::Unittest(_) | Self::UnittestMain { .. } | Self::Django { .. }
+        )
     }
 
     /// The command for an order whose names have no prefix. `None` if the runner would not find
@@ -59,6 +76,7 @@ impl NativeRunner {
             Self::Unittest(words) => unittest(words, order)?,
             Self::Unfiltered | Self::UnittestMain { has_own_arguments: true, .. } => return None,
             Self::UnittestMain { words, .. } => unittest_main(words, order)?,
+            Self::Django { words, options } => django(words, options, order)?,
             Self::Go(words) => go(words, order),
             Self::GoogleTest(words) => {
                 let mut words = words.clone();
@@ -124,6 +142,18 @@ fn unittest_main(words: &[String], order: &Order) -> Option<Vec<String>> {
         command.push(test.strip_prefix("__main__.")?.to_owned());
     }
     Some(command)
+}
+
+/// Django drops a repeated label. Without `=`, the value of an option looks like a label.
+fn django(words: &[String], options: &[String], order: &Order) -> Option<Vec<String>> {
+    let may_take_value = |pair: &[String]| {
+        pair[0].starts_with('-') && !pair[0].contains('=') && !pair[1].starts_with('-')
+    };
+    if order.twice || options.windows(2).any(may_take_value) {
+        return None;
+    }
+    let kept = Vec::from_iter(options.iter().filter(|word| word.starts_with('-')).cloned());
+    Some([words, &order.tests, &kept].concat())
 }
 
 fn go(words: &[String], order: &Order) -> Vec<String> {

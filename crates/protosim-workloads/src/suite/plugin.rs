@@ -30,7 +30,7 @@ pub(super) struct Report {
     #[serde(default)]
     pub(super) test: String,
     #[serde(default)]
-    text: String,
+    pub(super) text: String,
     pub(super) file: Option<String>,
     /// Whether its error is that of the latest [`FAILED_CHECK`].
     #[serde(default)]

@@ -44,6 +44,10 @@ impl Results {
         }
     }
 
+    pub(super) fn has_passed(&self, name: &str) -> bool {
+        self.0.get(name) == Some(&TestStatus::Passed)
+    }
+
     pub(super) fn forget(&mut self, name: &str) {
         self.0.remove(name);
     }

@@ -7,6 +7,7 @@ use protosim_cluster::config::MachineConfig;
 
 use super::console::Console;
 use super::launch::{Launch, Reporting, Scope};
+use super::panics::Panics;
 use super::plugin::Report;
 use super::results::{self, Results, Test, TestStatus};
 
@@ -15,6 +16,9 @@ pub(super) struct Running {
     pub(super) launch: Launch,
     config: Arc<MachineConfig>,
     pub(super) console: Console,
+    pub(super) panics: Panics,
+    /// Whether its test has waited in vain after a hostile fault, and is only examined now.
+    pub(super) is_given_up: bool,
     /// The results from its plugin.
     pub(super) reported: Results,
     /// The reports of that plugin that wait for their answers.
@@ -33,6 +37,8 @@ impl Running {
             launch,
             config: Arc::clone(config),
             console: Console::default(),
+            panics: Panics::default(),
+            is_given_up: false,
             reported: Results::default(),
             unanswered: VecDeque::new(),
             tests_begun: 0,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use protosim_cluster::Cluster;
 use protosim_cluster::config::{
-    Config, Date, FaultKind, Flags, MachineConfig, RaceSettings, Remedies, Secrets,
+    Config, Date, FaultKind, Flags, Hostility, MachineConfig, RaceSettings, Remedies, Secrets,
 };
 use protosim_cluster::scenario::Order;
 use protosim_cluster::suite::TakeInventory;
@@ -14,10 +14,10 @@ use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Span};
 
-use super::databases::{self, DatabaseSource};
 use super::declared_names;
 use super::launch::{Launch, Reporting};
 use super::native::NativeRunner;
+use super::services::{self, ServiceSource};
 use super::web;
 use super::workload::{NAME, Suite};
 
@@ -27,6 +27,10 @@ const TIMEOUT: Span = Span::from_secs(1);
 /// An ordinary Wednesday, shortly after noon. Seeds choose the special moments on purpose.
 const USUAL_DAY: &str = "2026-01-14";
 const TIME_OF_DAY: Span = Span::from_secs(12 * 60 * 60 + 20 * 60 + 10);
+
+/// An overlay hides the home that `/etc/passwd` names. Debian's tools for PostgreSQL, such as
+/// `pg_virtualenv`, would need to be root to create the other two.
+const DIRECTORIES: [&str; 3] = ["/home/user", "/run/postgresql", "/var/log/postgresql"];
 
 const REMEDIES: Remedies = Remedies {
     server_count: "`count` in a protosim.toml",
@@ -51,8 +55,12 @@ pub struct Standalone {
     pub within: Span,
     /// The longest time for which a seed starves a thread.
     pub max_delay: Span,
-    /// Set if seeds race the requests of a web application instead. It has these databases.
-    pub web_races: Option<Vec<DatabaseSource>>,
+    /// Set if some seeds break the connections of a test.
+    pub hostility: Option<Hostility>,
+    /// The servers that the tests need.
+    pub services: Vec<ServiceSource>,
+    /// Whether seeds race the requests of a web application instead.
+    pub web_races: bool,
     /// Lists the tests when a seed needs them, if their runner allows that.
     pub take_inventory: TakeInventory,
 }
@@ -90,25 +98,31 @@ impl Standalone {
         }
         let mut machine = MachineConfig {
             mounts: host.mounts(),
-            // An overlay hides the home that `/etc/passwd` names.
-            directories: vec!["/home/user".to_owned()],
+            directories: DIRECTORIES.map(str::to_owned).into(),
             files: std::mem::take(&mut self.files),
             children_may_crash: true,
             secrets,
             ..MachineConfig::client(NAME, 0, 0)
         };
-        let mut config = if let Some(sources) = &self.web_races {
+        if self.web_races {
             web::install(&mut machine);
-            for launch in &mut self.launches {
-                web::enable(Arc::make_mut(&mut launch.program));
+        }
+        let variables = services::variables(&self.services, &host.variables);
+        for launch in &mut self.launches {
+            let program = Arc::make_mut(&mut launch.program);
+            program.command.environment.extend(variables.clone());
+            if self.web_races {
+                web::enable(program);
             }
-            for_web_races(machine, sources, host, &flags)?
-        } else {
-            Config::new(REMEDIES, vec![machine], TIMEOUT)
-        };
+        }
+        let mut config = with_services(machine, &self.services, host, &flags)?;
+        config.load.races =
+            self.web_races.then_some(RaceSettings { dump: None, mixes_with_faults: false });
         config.command = Some(self.command);
+        config.services = self.services.iter().map(ToString::to_string).collect();
         config.faults.kinds = vec![FaultKind::Delay];
         config.faults.max_delay = self.max_delay;
+        config.faults.hostility = self.hostility;
         config.host.shared.extend(host.overlays.iter().cloned());
         config.load.warmup = Span::ZERO;
         config.load.time_of_day = TIME_OF_DAY;
@@ -119,14 +133,7 @@ impl Standalone {
         config.load.boots_clients = config.load.lists_tests;
         config.load.boots_runner =
             self.launches.first().is_some_and(|first| first.reporting == Reporting::Plugin);
-        config.load.has_python_runner = matches!(
-            self.native,
-            Some(
-                NativeRunner::Pytest(_)
-                    | NativeRunner::Unittest(_)
-                    | NativeRunner::UnittestMain { .. }
-            )
-        );
+        config.load.has_python_runner = self.native.as_ref().is_some_and(NativeRunner::is_python);
         config.load.bypasses_libc = matches!(self.native, Some(NativeRunner::Go(_)));
         config.date = Some(Date::try_from(USUAL_DAY.to_owned()).expect("a valid day"));
         if let Some(days) = &self.valid_days {
@@ -158,26 +165,27 @@ impl Standalone {
     }
 }
 
-/// The configuration with the `client`, and with the database servers that it waits for.
-fn for_web_races(
+/// The configuration with the `client`, and with the servers that it waits for.
+fn with_services(
     mut client: MachineConfig,
-    sources: &[DatabaseSource],
+    sources: &[ServiceSource],
     host: &HostEnvironment,
     flags: &Flags,
 ) -> Result<Config, Diagnostic> {
-    let mut config = if sources.is_empty() {
-        Config::new(REMEDIES, vec![client], TIMEOUT)
-    } else {
-        let Config { machines, names, recovery, host: options, sources, .. } =
-            databases::servers(sources, host.directory.as_ref(), flags)?;
-        client.after = NodeIndex::first(names.servers).collect();
-        let all = machines.into_iter().map(Arc::unwrap_or_clone).chain([client]).collect();
-        let mut config = Config { recovery, sources, ..Config::new(REMEDIES, all, TIMEOUT) };
-        let is_overlaid =
-            |path: &String| host.overlays.iter().any(|outer| Path::new(path).starts_with(outer));
-        config.host.shared.extend(options.shared.into_iter().filter(|path| !is_overlaid(path)));
-        config
-    };
-    config.load.races = Some(RaceSettings { dump: None, mixes_with_faults: false });
+    if sources.is_empty() {
+        return Ok(Config::new(REMEDIES, vec![client], TIMEOUT));
+    }
+    let Config { machines, names, recovery, host: options, sources, .. } =
+        services::servers(sources, &host.variables, host.directory.as_ref(), flags)?;
+    client.after = NodeIndex::first(names.servers).collect();
+    // The services are not under test, so no survey needs to look at them.
+    let servers = machines
+        .into_iter()
+        .map(|server| MachineConfig { faults: Vec::new(), ..Arc::unwrap_or_clone(server) });
+    let all = servers.chain([client]).collect();
+    let mut config = Config { recovery, sources, ..Config::new(REMEDIES, all, TIMEOUT) };
+    let is_overlaid =
+        |path: &String| host.overlays.iter().any(|outer| Path::new(path).starts_with(outer));
+    config.host.shared.extend(options.shared.into_iter().filter(|path| !is_overlaid(path)));
     Ok(config)
 }

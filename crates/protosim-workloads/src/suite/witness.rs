@@ -5,9 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use protosim_cluster::config::address;
 use protosim_cluster::machine::Machine;
 use protosim_cluster::suite::Timeline;
 use protosim_engine::engine::Span;
+use protosim_kernel::Packet;
+
+use super::plugin::{PluginEvent, Report};
 
 /// An assertion that fails this soon after a stall cannot have waited for anything in vain.
 const PROMPT: Span = Span::from_ms(50);
@@ -47,7 +51,7 @@ struct FailedCheck {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Witness {
-    /// The packets that have left the machine, including queries to the name server.
+    /// The packets for other machines than its services, including queries to the name server.
     packets: u64,
     /// The attempts to reach another machine that belong to earlier tests.
     earlier_attempts: u64,
@@ -58,14 +62,18 @@ pub(super) struct Witness {
     preempted: Span,
     /// The latest one of the current test, if its plugin reports those.
     check: Option<FailedCheck>,
+    /// The first one of a test that runs alone, if it cannot catch those.
+    final_check: Option<FailedCheck>,
     /// The time up to the check that has failed the latest test, if that was [prompt](PROMPT). Any other
     /// run is compared in full, because a passing run includes its cleanup too.
     until_failed_check: Option<Elapsed>,
 }
 
 impl Witness {
-    pub(super) const fn note_packet(&mut self) {
-        self.packets += 1;
+    pub(super) fn note_packet(&mut self, packet: &Packet) {
+        // The services of the tests have the first addresses, and the machine of the tests the next one.
+        let is_for_service = (address(0)..packet.from).contains(&packet.to);
+        self.packets += u64::from(!is_for_service);
     }
 
     /// A launch or a test begins, or a test passes. Later attempts belong to the next failure.
@@ -80,9 +88,24 @@ impl Witness {
         self.check = Some(FailedCheck { since_stall, elapsed: Elapsed::of(machine) });
     }
 
-    /// The failure that the current test is about to report has another reason than its assertions.
-    pub(super) const fn forget_check(&mut self) {
-        self.check = None;
+    /// An assertion has failed the only test of the run for good, although the test may go on.
+    pub(super) const fn note_final_check(&mut self, machine: &Machine) {
+        if self.final_check.is_none() {
+            let since_stall = self.moment(machine).since_stall;
+            self.final_check = Some(FailedCheck { since_stall, elapsed: Elapsed::of(machine) });
+        }
+    }
+
+    /// A plugin sends a `report` about this `test`.
+    pub(super) fn note_report(&mut self, machine: &Machine, report: &Report, test: &str) {
+        if report.event != PluginEvent::Failed {
+            return self.note_progress(machine);
+        }
+        // The failure may have another reason than the latest assertion.
+        if !report.is_check {
+            self.check = None;
+        }
+        self.note_failure(machine, test.to_owned());
     }
 
     /// A test reports a failure, or prints what may turn out to be one. The last call counts.
@@ -115,15 +138,23 @@ impl Witness {
 
     /// The timeline of a run in which these tests have failed.
     pub(super) fn timeline<'a>(&self, failed: impl Iterator<Item = &'a String>) -> Timeline {
-        let failed_after = failed.map(|test| (test.clone(), self.failure(test).since_stall));
+        let since_stall = |test: &str| match self.final_check {
+            Some(check) => check.since_stall,
+            None => self.failure(test).since_stall,
+        };
+        let failed_after = failed.map(|test| (test.clone(), since_stall(test)));
         // A test that has failed halfway often waits in its cleanup, which says nothing about the cause.
         let is_only_failure = self.failures.len() == 1;
-        let Elapsed { duration, work, silence } = match self.until_failed_check {
-            Some(elapsed) if is_only_failure => elapsed,
-            Some(_) | None => self.elapsed,
+        let Elapsed { duration, work, silence } = match (self.final_check, self.until_failed_check)
+        {
+            (Some(check), _) if check.since_stall <= PROMPT => check.elapsed,
+            (Some(check), _) => Elapsed { silence: check.elapsed.silence, ..self.elapsed },
+            (None, Some(elapsed)) if is_only_failure => elapsed,
+            (None, Some(_) | None) => self.elapsed,
         };
         let preempted = self.preempted;
-        Timeline { duration, work, silence, preempted, failed_after: failed_after.collect() }
+        let failed_after = failed_after.collect();
+        Timeline { duration, work, silence, preempted, failed_after, ..Timeline::default() }
     }
 
     /// A test that has never reported its failure has failed with the end of its launch.

@@ -15,6 +15,7 @@ use protosim_cluster::scenario::Scenario;
 use protosim_cluster::suite::{DIRECTED, Overlap, TestCounts, UnattachedPlugin};
 use protosim_cluster::workload::{Coordinator, Due, Gate, Judgement, Workload};
 use protosim_cluster::{Cluster, Run, Simulation, World};
+use protosim_config::KnownService;
 use protosim_engine::engine::{NodeSet, Span, Time};
 use protosim_engine::run::{
     Finding, FindingKind, Outcome, PropertyResult, PropertyStatus, Unvaried,
@@ -24,7 +25,8 @@ use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
 
 use super::client::{
-    AddNeighbor, Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner, WithoutPlugins,
+    AddNeighbor, Afterwards, Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner,
+    WithoutPlugins,
 };
 use super::failure::Exposure;
 use super::injection::Injector;
@@ -189,6 +191,10 @@ impl Workload for Suite {
         {
             messages.push(NodeCommand::Message(Arc::new(own_schedules)));
         }
+        if self.config.command.is_some() {
+            let afterwards = Afterwards::of(&self.config, scenario);
+            messages.push(NodeCommand::Message(Arc::new(afterwards)));
+        }
         messages.extend(resume);
         Box::new(SuiteRun {
             test: scenario.cluster.test.clone(),
@@ -270,20 +276,28 @@ impl SuiteRun {
 
     /// Adds what the machine of a test command has seen of the failures in the `judgement`.
     fn add_evidence(&self, world: &World, judgement: &mut Judgement) {
-        // With servers, a crash may be theirs, and a packet has somewhere to go.
-        if self.config.command.is_none() || self.config.names.servers > 0 {
+        // With servers under test, a crash may be theirs, and a packet has somewhere to go.
+        if self.config.command.is_none() || self.config.tests_servers() {
             return;
         }
         let Some(runner) = runners(self.clients, world).next() else { return };
         judgement.culprit = runner.culprit();
+        let kernel = world.view().latest(self.config.first_client()).kernel();
+        let missing = kernel.refusing_ports().find_map(KnownService::on_port);
         let mut failed = Vec::new();
         for (name, test) in judgement.tests.iter_mut().filter(|(_, test)| test.failed > 0) {
             if runner.witness.has_called_out(name) {
                 test.limitation = Some(limitation::NO_INTERNET.to_owned());
+            } else if test.limitation.as_deref() == Some(limitation::NO_HOST)
+                && let Some(service) = &missing
+            {
+                test.limitation = Some(limitation::lack_of(service));
             }
             failed.push(name);
         }
-        judgement.timeline = Some(runner.witness.timeline(failed.into_iter()));
+        let mut timeline = runner.witness.timeline(failed.into_iter());
+        timeline.has_overtaken_message = kernel.has_overtaken_message();
+        judgement.timeline = Some(timeline);
     }
 }
 
@@ -318,7 +332,8 @@ impl Coordinator for SuiteRun {
         let now = run.world.now();
         let progress_ns = runners(self.clients, run.world).find_map(SuiteRunner::last_progress_ns);
         let limit = self.config.drain_timeout();
-        let is_in_time = progress_ns.is_some_and(|ns| now <= Time::from_ns(ns).plus(limit));
+        let is_in_time = progress_ns.is_some_and(|ns| now <= Time::from_ns(ns).plus(limit))
+            || runners(self.clients, run.world).any(SuiteRunner::is_lingering);
         Ok(is_in_time.then(|| now.plus(self.config.timeout)))
     }
 

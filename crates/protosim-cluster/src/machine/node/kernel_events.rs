@@ -7,8 +7,10 @@
 //!
 //! Output is parsed before its secrets are redacted: a variable may have a value such as `WARNING`.
 
+use protosim_engine::engine::Span;
+use protosim_engine::format;
 use protosim_engine::run::NOT_SIMULATED;
-use protosim_kernel::{self as kernel, Packet, Stream};
+use protosim_kernel::{self as kernel, NetworkFaultKind, Packet, Stream};
 
 use super::Node;
 use crate::config::{FaultKind, address};
@@ -34,13 +36,7 @@ impl Node {
                 return Some(packet);
             }
             kernel::Event::Line { stream: Stream::Assertions, text, job } => {
-                for agent in agents {
-                    agent.on_assertion(job, &text);
-                }
-                let config = &machine.supervisor.config;
-                if let Some(event) = assertions::read(&config.name, &text) {
-                    machine.emit(event.redacted(&config.secrets));
-                }
+                self.on_assertion(job, &text);
             }
             kernel::Event::Line { job, stream, mut text } if self.exec_job == Some(job) => {
                 machine.supervisor.config.secrets.redact(&mut text);
@@ -78,6 +74,8 @@ impl Node {
             kernel::Event::Held { thread, at, span } => {
                 machine.supervisor.on_hold(thread, at, span);
             }
+            kernel::Event::Late { port, span } => note_late_message(machine, port, span),
+            kernel::Event::Disrupted { kind, port } => note_disruption(machine, kind, port),
             kernel::Event::Preempted => machine.supervisor.encountered.push(FaultKind::Stall),
             kernel::Event::Released { thread, overtaker } => {
                 let note = format!("releases thread {thread}, overtaken by {overtaker}");
@@ -90,6 +88,16 @@ impl Node {
             }
         }
         None
+    }
+
+    fn on_assertion(&mut self, job: kernel::Job, text: &str) {
+        for agent in &mut self.agents {
+            agent.on_assertion(job, text);
+        }
+        let config = &self.machine.supervisor.config;
+        if let Some(event) = assertions::read(&config.name, text) {
+            self.machine.emit(event.redacted(&config.secrets));
+        }
     }
 
     fn on_program_crash(&mut self, crash: Crash) {
@@ -172,4 +180,19 @@ impl Node {
         self.unsynced = change;
         Some(Event::Unsynced(path))
     }
+}
+
+fn note_late_message(machine: &mut Machine, port: u16, span_ns: u64) {
+    machine.supervisor.encountered.push(FaultKind::Stall);
+    let span = format::seconds(Span::from_ns(span_ns));
+    machine.emit(Event::Noted(format!("delays a message to port {port} for {span}")));
+}
+
+fn note_disruption(machine: &mut Machine, kind: NetworkFaultKind, port: u16) {
+    let what = match kind {
+        NetworkFaultKind::Reset => "resets a connection to",
+        NetworkFaultKind::Partition => "loses the packets of",
+        NetworkFaultKind::Outage => "has an outage of",
+    };
+    machine.emit(Event::Noted(format!("{what} port {port}")));
 }

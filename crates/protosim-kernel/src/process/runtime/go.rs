@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use super::peek;
+use crate::abi::PROT_WRITE;
 use crate::call::Call;
 use crate::platform::Registers;
 use crate::process::{Signal, State};
@@ -23,6 +24,13 @@ const STACK_PREEMPT: u64 = 1314_u64.wrapping_neg();
 
 /// The distance from the field `goid` to the field `preempt`.
 const ID_TO_FLAG: u64 = 25;
+
+/// The distance from the field `atomicstatus` to the field `goid`, and the status `_Gdead`.
+const STATUS_TO_ID: u64 = 8;
+const DEAD: u64 = 6;
+
+/// No larger slice is taken for the list of all goroutines.
+const GOROUTINES_MAX: u64 = 1 << 20;
 
 /// A run has one of these mean numbers of visits between two yields.
 const VISITS_PER_YIELD: [u64; 4] = [2, 3, 6, 16];
@@ -61,6 +69,17 @@ impl Go {
             .filter(|id| *id > 0)
     }
 
+    /// The number of descriptors in the slice at the address `list` whose goroutines have not ended.
+    pub(super) fn count(&self, call: &mut Call<'_>, list: u64) -> Option<u32> {
+        let status = self.preempt_flag.checked_sub(ID_TO_FLAG + STATUS_TO_ID)?;
+        let [array, length] = peek::words(call, list, 2)?[..] else { return None };
+        let mut alive = 0;
+        for descriptor in peek::words(call, array, length.min(GOROUTINES_MAX))? {
+            alive += u32::from(peek::number(call, descriptor, status, 1)? != DEAD);
+        }
+        Some(alive)
+    }
+
     /// Returns whether the caller's goroutine begins to yield at the point with this key.
     pub(super) fn at_point(&mut self, call: &mut Call<'_>, key: u64) -> bool {
         let Some(id) = self.goroutine(call) else { return false };
@@ -97,4 +116,38 @@ impl Go {
         call.thread().state = State::Running { from: 0 };
         Some(())
     }
+}
+
+/// The address of `runtime.allgs`, if the caller runs the main goroutine. An executable may lack its
+/// symbols, so this searches the static data for a slice that begins with that goroutine.
+pub(super) fn find_list(call: &mut Call<'_>) -> Option<u64> {
+    let Registers(registers) = call.thread().registers;
+    let main = registers[Registers::GOROUTINE];
+
+    // The data of an executable follows its code without a gap.
+    let areas = call.kernel.tasks.memory(call.space).areas();
+    let mut end = registers[Registers::PC];
+    let mut data = Vec::new();
+    for area in areas.filter(|area| area.range.end > registers[Registers::PC]) {
+        if area.range.start > end {
+            break;
+        }
+        end = area.range.end;
+        if area.protection & PROT_WRITE != 0 {
+            data.push(area.range.clone());
+        }
+    }
+
+    // The list has no initial value, so it is near the end.
+    for range in data.into_iter().rev() {
+        let words = peek::words(call, range.start, (range.end - range.start) / 8)?;
+        for (window, index) in words.windows(3).zip(0..) {
+            let [array, length, capacity] = *window else { continue };
+            let is_slice = 1 < length && length <= capacity && capacity <= GOROUTINES_MAX;
+            if is_slice && array > GOROUTINES_MAX && peek::word(call, array, 0) == Some(main) {
+                return Some(range.start + 8 * index);
+            }
+        }
+    }
+    None
 }

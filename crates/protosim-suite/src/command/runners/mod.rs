@@ -2,6 +2,7 @@
 
 mod cargo;
 mod ctest;
+mod django;
 mod go;
 mod google_test;
 mod gradle;
@@ -29,7 +30,7 @@ struct Runner {
 }
 
 /// The first one that recognizes a command gets it.
-const RUNNERS: [Runner; 13] = [
+const RUNNERS: [Runner; 14] = [
     nextest::RUNNER,
     cargo::RUNNER,
     go::RUNNER,
@@ -40,6 +41,7 @@ const RUNNERS: [Runner; 13] = [
     uv::RUNNER,
     tox::RUNNER,
     pytest::RUNNER,
+    django::RUNNER,
     unittest::RUNNER,
     node::RUNNER,
     google_test::RUNNER,

@@ -60,9 +60,6 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let Range { start, end } = program(words).expect("it was recognized");
     let mut process = Process::of(words, host);
     process.words.splice(start..start, ["-m", "protosim_unittest"].map(str::to_owned));
-    process.runners.push(RunnerVersion::named("unittest"));
-    // The plugins for Python are installed in the same directory.
-    process.variables.extend(pytest::variables(&host.variables).remove_entry("PYTHONPATH"));
     let native = if words[end - 1] == "unittest" {
         NativeRunner::Unittest(words.to_vec())
     } else {
@@ -72,8 +69,15 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
             has_own_arguments: !words[end..].iter().all(is_of_unittest),
         }
     };
-    let plan = Plan::new(vec![process], Reporting::Plugin).with_plugin(&protosim_plugins::UNITTEST);
-    Ok(plan.with_native(native))
+    Ok(with_plugin(process, host).with_native(native))
+}
+
+/// The plan for a `process` that runs the module `protosim_unittest`.
+pub(super) fn with_plugin(mut process: Process, host: &HostEnvironment) -> Plan {
+    process.runners.push(RunnerVersion::named("unittest"));
+    // The plugins for Python are installed in the same directory.
+    process.variables.extend(pytest::variables(&host.variables).remove_entry("PYTHONPATH"));
+    Plan::new(vec![process], Reporting::Plugin).with_plugin(&protosim_plugins::UNITTEST)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Span};
 
 use super::SuiteRunner;
+use crate::suite::harness::{Harness, SHOW_OUTPUT};
 use crate::suite::inventory::Inventory;
 use crate::suite::launch::{Launch, Reporting, Scope};
 use crate::suite::neighbor::Neighbor;
@@ -120,7 +121,7 @@ impl SuiteRunner {
 
     /// When the current test will be stopped. A hang outside of all tests fails the run instead.
     pub(super) fn test_deadline(&self) -> Option<u64> {
-        let inventory = self.inventory()?;
+        let inventory = self.inventory().filter(|_| !self.is_lingering())?;
         let has_plugin = self.running.as_ref()?.launch.reporting == Reporting::Plugin;
         (!has_plugin || !inventory.unfinished().is_empty())
             .then(|| self.progress_ns + inventory.within.as_ns())
@@ -202,19 +203,13 @@ impl SuiteRunner {
 
     /// Answers the plugin up to the next gate.
     pub(super) fn answer_reports(&mut self, machine: &mut Machine) {
-        while let Some(running) = &self.running
+        while !self.delays_answer(machine)
+            && let Some(running) = &self.running
             && let Some(report) = running.unanswered.front()
         {
             let test = running.qualify(&report.test);
             let is_result = report.status().is_some_and(|status| status != TestStatus::Running);
-            if report.event == PluginEvent::Failed {
-                if !report.is_check {
-                    self.witness.forget_check();
-                }
-                self.witness.note_failure(machine, test.clone());
-            } else {
-                self.witness.note_progress(machine);
-            }
+            self.witness.note_report(machine, report, &test);
             let mut answer = Answer::Run;
             if let Some(own_schedules) = &mut self.own_schedules {
                 match report.event {
@@ -300,7 +295,7 @@ impl SuiteRunner {
     }
 
     /// Saves the runner's own report and its exit. Runs of the whole suite include those.
-    fn skip_exit(&mut self, machine: &mut Machine) {
+    pub(super) fn skip_exit(&mut self, machine: &mut Machine) {
         let Some(running) = self.running.take() else { return };
         self.keep_results(&running);
         // After a failure, a debugger can still look at the process.
@@ -311,7 +306,8 @@ impl SuiteRunner {
 
     /// Takes the results of a launch that will not get to its exit.
     pub(super) fn keep_results(&mut self, running: &Running) {
-        let tests = running.tests();
+        let mut tests = running.tests();
+        self.amend(running, &mut tests);
         self.names_tests = true;
         self.has_run_tests |= tests.iter().any(|test| test.status != TestStatus::Skipped);
         self.add_violations(&tests, &[]);
@@ -408,7 +404,19 @@ impl SuiteRunner {
             Some(harness) if exited.is_success() => harness.listed(&running.listing),
             Some(_) | None => Vec::new(),
         };
-        self.queue_tests(machine, &running.launch, &tests);
+        let mut launch = running.launch.clone();
+        // Only the real libtest ends its list with this count, and is certain to know the option.
+        let is_summary =
+            |line: &String| line.ends_with(" benchmarks") || line.ends_with(" benchmark");
+        if launch.harness == Some(Harness::Libtest)
+            && running.listing.last().is_some_and(is_summary)
+        {
+            let arguments = &mut Arc::make_mut(&mut launch.program).command.arguments;
+            if !arguments.iter().any(|argument| argument == SHOW_OUTPUT) {
+                arguments.push(SHOW_OUTPUT.to_owned());
+            }
+        }
+        self.queue_tests(machine, &launch, &tests);
     }
 
     /// Gives each of these tests a process of its own.
