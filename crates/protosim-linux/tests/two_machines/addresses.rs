@@ -138,9 +138,11 @@ fn ipv6_only() -> Result {
     Ok(())
 }
 
+/// A simulated machine lists a default route, and so a UDP socket gets the error only when it sends.
 fn no_route() -> Result {
     for kind in [SOCK_STREAM, SOCK_DGRAM] {
-        note("connect", ["192.0.2.1", "2001:db8::1"].map(|ip| connected(kind, &own().on(ip))));
+        let reach = |ip| connected(kind, &own().on(ip))?.put();
+        note("connect", ["192.0.2.1", "2001:db8::1"].map(reach));
     }
     Ok(())
 }
