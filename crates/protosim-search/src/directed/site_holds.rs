@@ -49,7 +49,12 @@ impl<'a> SiteHolds<'a> {
     /// The schedules for the `sites` and the ascending `timeouts` that the survey of a test has found.
     #[must_use]
     pub fn new(config: &Config, sites: &'a [Site], timeouts: &[u64]) -> Self {
-        let spans = spans_past_timers(timeouts, longest_starvation(config));
+        let longest = longest_starvation(config);
+        let mut spans = spans_past_timers(timeouts, longest);
+        // A test of Go or Tokio may set a timer for which its calm run never has to wait.
+        if spans.is_empty() && config.load.lists_tests {
+            spans.push(longest);
+        }
         Self { sites: synchronizing_sites(sites), spans }
     }
 
@@ -124,10 +129,6 @@ fn spans_past_timers(timeouts: &[u64], longest: Span) -> Vec<Span> {
         spans.push(hold);
     }
     spans.truncate(TIMERS_MAX);
-    // A runtime that takes naps may also keep timers for which the calm run never has to wait.
-    if spans.is_empty() && !timeouts.is_empty() {
-        spans.push(longest);
-    }
     spans
 }
 
