@@ -1,20 +1,17 @@
-"""Usage: workload.py put|show [MISTAKE]"""
+"""Usage: workload.py put|list [MISTAKE]"""
 
 import sys
 
 from store import Store
 
 store = Store("data", *sys.argv[2:])
-if sys.argv[1] == "show":
+if sys.argv[1] == "list":
     for key, value in store.items.items():
         print(key, value)
 else:
-    for number in range(20):
-        key = f"key{number}"
-        value = f"{number:03}" * 300
+    for line in sys.stdin:
         try:
-            store.put(key, value)
+            store.put(*line.split())
+            print("ok", flush=True)
         except OSError as error:
-            print(error, file=sys.stderr)
-        else:
-            print(key, value, flush=True)
+            print("error", error, flush=True)

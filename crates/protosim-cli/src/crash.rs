@@ -18,7 +18,8 @@ use protosim_harness::search::regressions::is_crash_scenario;
 /// The arguments of `replay` that apply to a failure of `protosim crash`.
 const REPLAY_ARGUMENTS: [&str; 7] = ["path", "logs", "strace", "files", "gdb", "exact", "format"];
 
-pub(crate) fn run(args: CrashArgs) -> Result<ExitCode, CliError> {
+pub(crate) fn run(mut args: CrashArgs) -> Result<ExitCode, CliError> {
+    args.spec.adopt_store();
     let (environment, secrets) = environment(&args.spec)?;
     let line = words(&args.spec).join(" ");
     let mut redacted = line.clone();

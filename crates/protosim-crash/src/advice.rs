@@ -19,7 +19,6 @@ const ATOMIC_REPLACEMENT: &str = "Write a temporary file in the same directory, 
 /// The explanation of a cause, and its fix. Calls are numbered from 1, as in the window.
 pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scope) -> [String; 2] {
     let path = scope.short(&diagnosis.path);
-    let directory = directory(&diagnosis.path, scope);
     let [origin, opening] = [diagnosis.origin, diagnosis.opening].map(|index| call(points, index));
     let number = diagnosis.opening + 1;
     let is_sync =
@@ -62,10 +61,7 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
             format!("{path} is not synced, although {opening} relies on its contents."),
             format!("`fsync` {path} after writing it, and before {opening}."),
         ],
-        Cause::NoDirectorySync => [
-            format!("{origin} can be undone, because its directory is not synced."),
-            format!("Open and `fsync` {directory} after {origin}, and before {opening}."),
-        ],
+        Cause::NoDirectorySync => explain_directory_sync(diagnosis, points, scope),
         Cause::TornWrite => [
             format!("Until {path} is synced, any part of the writes to it can be missing."),
             "Never overwrite data that is still needed, `fsync` new data before writing what \
@@ -109,6 +105,24 @@ fn directory(path: &str, scope: &Scope) -> String {
         Some(".") | None => "the working directory".to_owned(),
         Some(other) => format!("the directory {other}"),
     }
+}
+
+fn explain_directory_sync(
+    diagnosis: &Diagnosis,
+    points: &[CrashPoint],
+    scope: &Scope,
+) -> [String; 2] {
+    let [origin, opening] = [diagnosis.origin, diagnosis.opening].map(|index| call(points, index));
+    let mut directories = directory(&diagnosis.path, scope);
+    let mut cause = format!("{origin} can be undone, because its directory is not synced.");
+    if let Some(point) = points.get(diagnosis.origin)
+        && let FileChange::Rename(_) = point.change
+        && directory(&point.path, scope) != directories
+    {
+        directories = format!("{} and {directories}", directory(&point.path, scope));
+        cause = format!("{origin} is durable only when both of its directories are synced.");
+    }
+    [cause, format!("Open and `fsync` {directories} after {origin}, and before {opening}.")]
 }
 
 /// How advice names the call at a crash point.
@@ -212,6 +226,9 @@ pub(crate) fn hint(group: &Group<'_>, test: &Test) -> Option<&'static str> {
     if *cause == Cause::Leftover {
         return Some("If users are meant to remove it, pass that command as `--recover`.");
     }
+    if test.spec.writes.is_some() {
+        return None;
+    }
     if *cause == Cause::AcknowledgedTooEarly {
         return Some(
             "If the line only announces the work, hide the command's output, or let `--state` print \
@@ -265,6 +282,12 @@ mod tests {
             fix(Cause::NoSyncBeforeRename, "write t, rename t f", "f"),
             "`fsync` the file after `write` (call 1), and before `renameat` (call 2)."
         );
+    }
+
+    #[test]
+    fn fix_for_a_move_names_both_directories() {
+        let advice = fix(Cause::NoDirectorySync, "rename t data/f", "data/f");
+        assert!(advice.contains("the working directory and the directory data"), "{advice}");
     }
 
     #[test]

@@ -103,12 +103,19 @@ impl Agenda {
 
         agenda.families = families;
 
+        // The rounds take turns within a stage, so that even a short search has each kind of fault.
         let mut order = Vec::new();
-        for mut tasks in stages.into_values() {
+        let mut turns = BTreeMap::<(u32, Round), usize>::new();
+        for ((stage, (round, _)), mut tasks) in stages {
             tasks.sort();
-            order.extend(spread(&tasks).into_iter().map(|(task, _)| task));
+            for (task, _) in spread(&tasks) {
+                let turn = turns.entry((stage, round)).or_default();
+                order.push(((stage, *turn), task));
+                *turn += 1;
+            }
         }
-        for (task, index) in order.into_iter().zip(0..) {
+        order.sort_by_key(|(place, _)| *place);
+        for ((_, task), index) in order.into_iter().zip(0..) {
             if slice.is_none_or(|slice| index % slice.total == slice.index - 1) {
                 agenda.enqueue(task);
             }
@@ -307,12 +314,12 @@ fn is_end_of_commit(points: &[CrashPoint], task: Task) -> bool {
     task.round <= Round::PowerLosses && next_calls.any(is_output)
 }
 
-/// Orders the tasks of a pass. The exit follows the kills, and writes follow all other calls.
+/// Orders the tasks of a pass. The exit comes first, and writes follow all other calls.
 fn priority(points: &[CrashPoint], task: Task) -> (Round, u8) {
     match call(points, task) {
-        None if task.round == Round::PowerLosses => (Round::Kills, 2),
-        Some(point) if written(point).is_some() => (task.round, 1),
-        Some(_) | None => (task.round, 0),
+        None if task.round == Round::PowerLosses => (task.round, 0),
+        Some(point) if written(point).is_some() => (task.round, 2),
+        Some(_) | None => (task.round, 1),
     }
 }
 
@@ -364,9 +371,16 @@ mod tests {
         let place = |round, moment| tasks.iter().position(|task| *task == Task { round, moment });
         assert!(tasks.len() < 70, "{}", tasks.len());
         assert!(place(Round::Kills, 1801).unwrap() < place(Round::Kills, 1).unwrap());
-        assert!(place(Round::Kills, 1) < place(Round::PowerLosses, 2001), "the exit");
-        assert!(place(Round::PowerLosses, 2001) < place(Round::FullDisks, 0));
-        assert!(place(Round::FullDisks, 0) < place(Round::PowerLosses, 1801));
+        assert!(
+            place(Round::PowerLosses, 2001).unwrap() < place(Round::PowerLosses, 1801).unwrap()
+        );
+    }
+
+    #[test]
+    fn kinds_of_faults_take_turns() {
+        let tasks = first_pass(&mut agenda(&Round::SINGLE, None));
+        let rounds = |tasks: &[Task]| BTreeSet::from_iter(tasks.iter().map(|task| task.round));
+        assert_eq!(rounds(&tasks[..2 * Round::SINGLE.len()]), rounds(&tasks));
     }
 
     #[test]

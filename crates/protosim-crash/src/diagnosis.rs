@@ -517,6 +517,7 @@ mod tests {
             problem: Problem::NeitherOldNorNew,
             evidence: Vec::new(),
             damaged: Vec::new(),
+            lost: 0,
             reaction: Reaction::default(),
         };
         trials.iter().cloned().map(failure).collect()

@@ -31,6 +31,8 @@ pub(crate) struct Failure {
     pub(crate) evidence: Vec<String>,
     /// The files that are neither old nor new, if files were compared.
     pub(crate) damaged: Vec<String>,
+    /// The number of acknowledged lines that are lost or unreadable.
+    pub(crate) lost: usize,
     pub(crate) reaction: Reaction,
 }
 
@@ -46,8 +48,15 @@ impl Failure {
                 format!("{} {:?}", self.trial.fault.fails_next_call(), self.reaction)
             }
         };
-        let Self { site, problem, trial, .. } = self;
-        xxh3_64(format!("{site} {problem:?} {:?} {fault}", trial.fault.kind()).as_bytes())
+        let Self { site, class, problem, trial, .. } = self;
+        xxh3_64(format!("{site} {class:?} {problem:?} {:?} {fault}", trial.fault.kind()).as_bytes())
+    }
+
+    /// The error with which `--state` has failed, without its numbers. `None` if it has printed none.
+    pub(crate) fn error(&self) -> Option<String> {
+        let quoted = self.evidence.iter().rev().take_while(|line| line.starts_with("| "));
+        let error: String = quoted.map(|line| pattern(line)).collect();
+        (self.problem == Problem::Unreadable && !error.is_empty()).then_some(error)
     }
 
     /// Orders failures by how convincing they are. Not every disk can tear a block.

@@ -19,6 +19,10 @@ pub(crate) struct Group<'a> {
     /// The first one with the most severe problem.
     pub(crate) example: &'a Failure,
     pub(crate) diagnosis: Diagnosis,
+    /// The one with that problem that loses the most acknowledged lines. Reports show this one.
+    pub(crate) worst: &'a Failure,
+    /// The groups with another diagnosis that leave the same error in the same file.
+    pub(crate) merged: Vec<Self>,
     /// The faults that have led to that problem.
     pub(crate) faults: BTreeSet<FaultKind>,
     pub(crate) paths: BTreeSet<String>,
@@ -54,12 +58,47 @@ pub(crate) fn group<'a>(failures: &'a [Failure], new: &Disk, has_kills: bool) ->
         for failure in deferred {
             if groups.values().all(|group| group.example.class > failure.class) {
                 file_under(&run, &mut groups, failure, run.fallback(failure));
+            } else if let Some(group) = window_of(&mut groups, failure) {
+                group.offer_worst(failure);
             }
         }
     }
     let mut groups: Vec<_> = groups.into_values().collect();
     groups.sort_by_key(|group| (group.example.class, group.example.problem));
-    groups
+    merge(groups)
+}
+
+/// The group whose unsafe window has most recently opened before this failure.
+fn window_of<'g, 'f>(groups: &'g mut Groups<'f>, failure: &Failure) -> Option<&'g mut Group<'f>> {
+    let call = failure.trial.call_number();
+    let candidates = groups.values_mut().filter(|group| {
+        group.example.problem == failure.problem
+            && group.faults.contains(&failure.trial.fault.kind())
+    });
+    let opened =
+        candidates.filter_map(|group| Some((*group.moments.range(..=call).last()?, group)));
+    opened.max_by_key(|(moment, _)| *moment).map(|(_, group)| group)
+}
+
+/// Several kinds of faults can leave a file in a state that the recovery refuses with the same error.
+/// That is one bug, whose most severe group comes first.
+fn merge(groups: Vec<Group<'_>>) -> Vec<Group<'_>> {
+    let mut distinct = Vec::<Group<'_>>::new();
+    for group in groups {
+        let is_same = |other: &&mut Group<'_>| {
+            other.example.class == group.example.class
+                && other.diagnosis.path == group.diagnosis.path
+                && other.example.error().is_some_and(|error| group.example.error() == Some(error))
+        };
+        match distinct.iter_mut().find(is_same) {
+            Some(first) => {
+                first.faults.extend(&group.faults);
+                first.merged.push(group);
+            }
+            None => distinct.push(group),
+        }
+    }
+    distinct
 }
 
 /// Adds a failure to the group of its diagnosis, and returns the key of that.
@@ -73,6 +112,8 @@ fn file_under<'f>(
     let group = groups.entry(key.clone()).or_insert_with(|| Group {
         detail: key.1.clone(),
         example: failure,
+        worst: failure,
+        merged: Vec::new(),
         diagnosis: diagnosis.clone(),
         faults: BTreeSet::new(),
         paths: BTreeSet::new(),
@@ -103,10 +144,21 @@ impl<'a> Group<'a> {
             self.faults.clear();
         }
         self.example = failure;
+        self.worst = failure;
         self.diagnosis = diagnosis;
     }
 
-    fn add(&mut self, failure: &Failure) {
+    fn offer_worst(&mut self, failure: &'a Failure) {
+        let is_alike = failure.recovery == self.example.recovery
+            && (failure.class, failure.problem) == (self.example.class, self.example.problem);
+        if is_alike && failure.lost > self.worst.lost {
+            self.worst = failure;
+            self.moments.insert(failure.trial.call_number());
+        }
+    }
+
+    fn add(&mut self, failure: &'a Failure) {
+        self.offer_worst(failure);
         // The windows of two files can overlap, and only the first has an opening call.
         if failure.trial.fault == Fault::Kill {
             self.paths.extend(failure.damaged.iter().cloned());

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `options`, `scope` | what the user asks for, and which paths count |
 //! | `run`, `cursor`, `fault` | runs a program; moves it to any crash point; the faults there |
+//! | `store` | the writes for `--put`, and their number |
 //! | `disk`, `fingerprint` | the files that have changed; where two disks differ |
 //! | `reference`, `oracle`, `acknowledgements` | the runs without faults; the verdict on one disk |
 //! | `checker`, `precedents` | skip the start of a check, or all of it |
@@ -49,6 +50,7 @@ mod scope;
 mod search;
 mod session;
 mod site;
+mod store;
 #[cfg(test)]
 mod test_support;
 mod tester;

@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::scope::{OUTPUT_FILE, OUTPUT_VARIABLE, Scope};
+use crate::store::WRITES_MAX;
 
 const TIMEOUT_MAX: Span = Span::from_secs(24 * 3600);
 
@@ -30,7 +31,7 @@ pub struct CrashArgs {
     #[command(flatten)]
     pub(crate) fail_on: FailOn<Class>,
     /// Search for this long after the run without faults, such as 90s or 1h. By default, the search
-    /// takes at most a minute, and less after a failure.
+    /// takes a minute, less after a failure, and up to 5m if it needs that for a verdict.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) duration: Option<u64>,
     #[command(flatten)]
@@ -60,8 +61,28 @@ impl CrashArgs {
 #[serde(deny_unknown_fields)]
 pub struct Spec {
     /// The command to test, with its arguments. It never changes your real files.
-    #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
+    #[arg(value_name = "COMMAND", required_unless_present = "put", trailing_var_arg = true)]
     pub command: Vec<String>,
+    /// Test a key-value store instead of a command. This shell command opens or creates the store. For
+    /// each input line `KEY VALUE`, it commits that pair, and prints `ok` or a line that starts with
+    /// `error`.
+    #[arg(long, value_name = "SCRIPT", requires = "list")]
+    #[arg(conflicts_with_all = ["command", "state", "durable", "partial"])]
+    #[serde(skip)]
+    put: Option<String>,
+    /// A shell command that prints each pair of that store as `KEY VALUE`.
+    #[arg(long, value_name = "SCRIPT", requires = "put")]
+    #[serde(skip)]
+    list: Option<String>,
+    /// The number of pairs for `--put`. By default, there are enough to reach each kind of file
+    /// operation that the store makes within 5,000 writes.
+    #[arg(long, value_name = "N", requires = "put")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) writes: Option<u32>,
+    /// Whether the user has left `writes` open, so that it must still be measured.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub(crate) needs_measuring: bool,
     /// A shell command that prints the state, and fails if it is corrupt. After each fault, it must
     /// print the old or the new state. If the command prints lines of that state as it commits them,
     /// those must survive instead. The file `$PROTOSIM_OUTPUT` has all that the command has printed.
@@ -90,9 +111,30 @@ pub struct Spec {
 }
 
 impl Spec {
+    /// Turns `--put` and `--list` into the command and its `--state`. Only `writes` then tells a store
+    /// from another command.
+    pub fn adopt_store(&mut self) {
+        let Some(put) = self.put.take() else { return };
+        self.command = vec!["/bin/sh".to_owned(), "-c".to_owned(), put];
+        self.state = self.list.take();
+        self.needs_measuring = self.writes.is_none();
+        self.writes.get_or_insert(WRITES_MAX);
+    }
+
+    /// Puts the names of the options that the user has given into a message.
+    pub(crate) fn reword(&self, text: &mut String) {
+        if self.writes.is_some() {
+            *text =
+                text.replace("`--state`", "`--list`").replace("had printed", "had acknowledged");
+        }
+    }
+
     pub(crate) fn check(&self) -> Result<(), CliError> {
         if self.command.is_empty() {
             return Err(CliError::usage("the command is empty"));
+        }
+        if self.writes.is_some_and(|writes| writes < 2) {
+            return Err(CliError::usage("`--writes` must be at least 2"));
         }
         if !(1..=TIMEOUT_MAX.as_ns()).contains(&self.timeout) {
             return Err(CliError::usage("the timeout must be positive, and at most 24h"));
@@ -134,6 +176,8 @@ pub(crate) enum Class {
     Durability,
     /// Only a power loss does harm, and the command has promised nothing.
     PowerLoss,
+    /// A fault does harm only while `--put` creates its store, before it acknowledges any write.
+    Creation,
 }
 
 impl protosim_harness::cli::Class for Class {

@@ -74,14 +74,16 @@ pub(crate) struct Verdict {
     pub(crate) evidence: Vec<String>,
     /// Without `--state`, the existing files that are neither old nor new.
     pub(crate) damaged: Vec<String>,
+    /// The number of acknowledged lines that are lost or unreadable.
+    pub(crate) lost: usize,
 }
 
 impl Verdict {
     const NEW: Self =
-        Self { is_new: true, problem: None, evidence: Vec::new(), damaged: Vec::new() };
+        Self { is_new: true, problem: None, evidence: Vec::new(), damaged: Vec::new(), lost: 0 };
 
     pub(crate) const fn not_new(problem: Option<Problem>, evidence: Vec<String>) -> Self {
-        Self { is_new: false, problem, evidence, damaged: Vec::new() }
+        Self { is_new: false, problem, evidence, damaged: Vec::new(), lost: 0 }
     }
 }
 

@@ -1,5 +1,6 @@
 //! The runs without faults, which define what is right after one.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 
@@ -15,6 +16,8 @@ use crate::fault::LINES_BEFORE_KILL;
 use crate::options::Program;
 use crate::run::{Abort, Launcher, NOT_FOUND, Outcome, Stage};
 use crate::scope::OUTPUT_FILE;
+
+const PUT_HINT: &str = "it must print `ok` after each input line, and flush its output";
 
 /// The result of a complete run of the command.
 #[derive(Debug, Default)]
@@ -55,12 +58,17 @@ impl Reference {
         let mut before = prepare(host, launcher)?;
         let start = launcher.start(&mut before, Program::Command, Stage::FirstTry);
         let (cursor, mut end) = Cursor::record(start)?;
-        if test.input.is_none() && end.job.is_some_and(|job| end.machine.has_read_input(job)) {
+        let wants_input = test.input.is_none() && test.spec.writes.is_none();
+        if wants_input && end.job.is_some_and(|job| end.machine.has_read_input(job)) {
             return Err(Abort::NeedsInput);
         }
         if !end.outcome.is_success() {
             let hint = "if that exit code means success, use `sh -c 'COMMAND || test $? = N'`. \
                         The simulated machine has no network and no terminal";
+            if launcher.test.spec.writes.is_some() {
+                let lines = end.outcome.describe("without any fault, `--put`");
+                return Err(Abort::Invalid(CliError::usage(lines.join("\n  ")).hint(PUT_HINT)));
+            }
             return Err(invalid(&end.outcome, "without any fault, the command", hint));
         }
         let repair = launcher.complete(&mut end.machine, Program::Recover, Stage::Repair)?.outcome;
@@ -89,7 +97,13 @@ impl Reference {
         if !state.is_success() {
             let hint =
                 "it must succeed after the command, and print the state. It runs with `sh -e`";
-            return Err(invalid(state, "without any fault, `--state`", hint));
+            let mut subject = "without any fault, `--state`".to_owned();
+            launcher.test.spec.reword(&mut subject);
+            return Err(invalid(state, &subject, hint));
+        }
+
+        if let Some(writes) = launcher.test.spec.writes {
+            check_store(writes, command, state)?;
         }
 
         // A `--state` that reads the output judges it alone.
@@ -179,8 +193,22 @@ impl Reference {
     }
 }
 
+/// Refuses a store that does not keep all its writes even without faults.
+fn check_store(writes: u32, put: &Outcome, list: &Outcome) -> Result<(), Abort> {
+    if put.stdout.len() != writes as usize {
+        let subject = format!("`--put` acknowledges {} of {writes} writes, and", put.stdout.len());
+        return Err(invalid(put, &subject, PUT_HINT));
+    }
+    let listed = BTreeSet::from_iter(&list.stdout);
+    if let Some(key) = put.stdout.iter().find(|key| !listed.contains(key)) {
+        let subject = format!("without any fault, `--list` lacks the key {key}, and");
+        return Err(invalid(list, &subject, "it must print one line `KEY VALUE` for each pair"));
+    }
+    Ok(())
+}
+
 /// A machine with the host's files, on which the result of `--setup` is durable.
-fn prepare(host: &Host, launcher: &Launcher) -> Result<Machine, Abort> {
+pub(crate) fn prepare(host: &Host, launcher: &Launcher) -> Result<Machine, Abort> {
     let config = Config::new("protosim", Ipv4Addr::new(10, 0, 0, 1));
     let mut machine = host.machine(config, 0).map_err(|error| Abort::Failed(error.to_string()))?;
     for mount in &launcher.test.environment.mounts {

@@ -14,6 +14,7 @@ use crate::capture::Capture;
 use crate::fault::{Fault, LINES_BEFORE_KILL, is_store};
 use crate::options::{Program, Test};
 use crate::scope::{OUTPUT_FILE, Role};
+use crate::store::{self, Driver};
 
 /// How long background processes may go on after the program has exited. This is well below the 30
 /// seconds after which the kernel would write their changes back.
@@ -141,8 +142,15 @@ impl Launcher {
 
         let mut outcome = Outcome::default();
         let mut job = None;
+        let mut driver = None;
         match self.test.command(program).map(|command| machine.start(&command)) {
             None => outcome.exit = Some(Exit::Code(0)),
+            Some(Ok(started))
+                if let (Program::Command, Some(writes)) = (program, self.test.spec.writes) =>
+            {
+                driver = Some(Driver::start(writes, stage, &mut machine, started));
+                job = Some(started);
+            }
             Some(Ok(started)) => {
                 if let (Program::Command, Some(input)) = (program, &self.test.input) {
                     machine.write_input(started, input);
@@ -156,7 +164,8 @@ impl Launcher {
             }
         }
         let deadline = monotonic + timeout;
-        let progress = Progress { deadline, ..Progress::default() };
+        let lists_store = program == Program::State && self.test.spec.writes.is_some();
+        let progress = Progress { deadline, driver, lists_store, ..Progress::default() };
         Run { launcher: self.clone(), machine, job, outcome, progress }
     }
 
@@ -210,6 +219,10 @@ struct Progress {
     /// The program is killed once it has printed this many lines.
     last_line: Option<usize>,
     capture: Option<Capture>,
+    /// Set if the program is `--put`.
+    driver: Option<Driver>,
+    /// Whether the program is `--list`.
+    lists_store: bool,
 }
 
 /// A program on its machine.
@@ -360,10 +373,7 @@ impl Run {
                     capture.log(now, &text);
                 }
                 match stream {
-                    Stream::Stdout => {
-                        self.outcome.stdout.push(text);
-                        self.outcome.errors_before.push(self.outcome.stderr.len());
-                    }
+                    Stream::Stdout => self.on_output(job, text),
                     Stream::Stderr => self.outcome.stderr.push(text),
                     Stream::Assertions => {}
                 }
@@ -373,6 +383,9 @@ impl Run {
             }
             Event::Exited { job, exit } if Some(job) == self.job => {
                 self.outcome.exit = Some(exit);
+                if self.progress.lists_store {
+                    store::normalize(&mut self.outcome.stdout);
+                }
                 self.progress.deadline = now + BACKGROUND_TIME.as_ns();
             }
             Event::CrashPoint(point) if self.progress.is_watched => {
@@ -394,6 +407,20 @@ impl Run {
             _ => {}
         }
         Ok(())
+    }
+
+    fn on_output(&mut self, job: Job, mut text: String) {
+        if let Some(driver) = &mut self.progress.driver {
+            // A store that computes or sleeps a lot may take long, as long as it makes progress.
+            let now = self.machine.clocks().monotonic;
+            match driver.on_line(&text, &mut self.machine, job) {
+                Some(key) => text = key,
+                None => return self.outcome.stderr.push(text),
+            }
+            self.progress.deadline = now + self.launcher.test.spec.timeout;
+        }
+        self.outcome.stdout.push(text);
+        self.outcome.errors_before.push(self.outcome.stderr.len());
     }
 
     fn matters(&self, point: &CrashPoint) -> bool {

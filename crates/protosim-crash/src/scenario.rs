@@ -211,7 +211,7 @@ impl SavedFault {
 #[derive(Debug)]
 pub(crate) struct Regression {
     pub(crate) path: PathBuf,
-    scenario: Scenario,
+    pub(crate) scenario: Scenario,
 }
 
 impl Regression {

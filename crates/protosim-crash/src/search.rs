@@ -28,6 +28,7 @@ use crate::scenario::{self, Regression};
 use crate::session::{self, Session, Thread, join};
 use crate::tester::{Tester, lock};
 use crate::worker::{Ledger, Worker, rounds};
+use crate::{reference, store};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The leader works alone for at least this long. A shorter search announces no failure either.
@@ -38,6 +39,8 @@ const REFERENCE_LIMIT: Span = Span::from_secs(900);
 const DURATION: Span = Span::from_secs(60);
 /// Without that option, a search that has failed ends after its first pass, but not before this.
 const DURATION_MIN: Span = Span::from_secs(5);
+/// One that has not failed has no verdict before its first pass has ended, and goes on for this long.
+const DURATION_MAX: Span = Span::from_secs(300);
 
 /// What the workers of all attempts share.
 #[derive(Debug)]
@@ -53,20 +56,45 @@ struct Search {
 /// # Errors
 ///
 /// If the test does not work even without faults.
-pub fn search(args: CrashArgs, environment: Environment) -> Result<CrashRecord, CliError> {
+pub fn search(mut args: CrashArgs, environment: Environment) -> Result<CrashRecord, CliError> {
     args.spec.check()?;
     if let Some(out) = args.out.as_ref().filter(|out| out.join(SUMMARY).exists()) {
         let error = format!("{} contains the results of another search", out.display());
         return Err(CliError::usage(error).hint("remove it, or choose a new directory"));
     }
     let known = args.known.read()?;
-    let regressions = scenario::regressions(&args.spec)?;
-    interrupt::listen()?;
     let stopwatch = Stopwatch::start();
+    let regressions = scenario::regressions(&args.spec)?;
+    if std::mem::take(&mut args.spec.needs_measuring) {
+        match measure_store(&args, environment.clone())? {
+            Ok(writes) => {
+                // The fault of a regression may strike a later write.
+                let saved = regressions.iter().filter_map(|old| old.scenario.crash.writes);
+                args.spec.writes = saved.chain([writes]).max();
+            }
+            Err(reason) => return Ok(CrashRecord::unknown(reason).concluded(stopwatch.ns())),
+        }
+    }
+    interrupt::listen()?;
     let test = Test::new(args.spec.clone(), environment);
     let search = Arc::new(Search { args, known, regressions, ledger: Mutex::default() });
     let result = session::run(test, |session| attempt(&search, session))?;
-    Ok(result.unwrap_or_else(CrashRecord::unknown).concluded(stopwatch.ns()))
+    let mut record = result.unwrap_or_else(CrashRecord::unknown).concluded(stopwatch.ns());
+    record.quotations().for_each(|text| search.args.spec.reword(text));
+    Ok(record)
+}
+
+/// The number of writes for `--put`, or why there is none.
+fn measure_store(
+    args: &CrashArgs,
+    environment: Environment,
+) -> Result<Result<u32, String>, CliError> {
+    session::run(Test::new(args.spec.clone(), environment), |session| {
+        join(session.spawn_with_host(move |session, host| {
+            let mut machine = reference::prepare(host, &session.launcher)?;
+            store::measure(&session.launcher, &mut machine)
+        }))
+    })
 }
 
 fn attempt(search: &Arc<Search>, session: &Session) -> Result<CrashRecord, Abort> {
@@ -139,7 +167,14 @@ impl Search {
         let ends_early = has_failed
             && ledger.agenda.has_tried_all_sites()
             && ledger.agenda.has_explained_failures();
-        elapsed_ns >= if ends_early { DURATION_MIN } else { DURATION }.as_ns()
+        let duration = if ends_early {
+            DURATION_MIN
+        } else if has_failed || ledger.agenda.has_tried_all_sites() {
+            DURATION
+        } else {
+            DURATION_MAX
+        };
+        elapsed_ns >= duration.as_ns()
     }
 }
 

@@ -74,6 +74,18 @@ impl Session {
         &self,
         work: impl FnOnce(Tester) -> Result<T, Abort> + Send + 'static,
     ) -> Thread<T> {
+        self.spawn_with_host(|session, host| {
+            let tester = Tester::new(host, &session.launcher, Arc::clone(&session.verdicts))?;
+            lock(&session.spin_loops).extend(host.spin_loops());
+            work(tester)
+        })
+    }
+
+    /// Starts a thread that does `work` with a host of its own. An error stops the others.
+    pub(crate) fn spawn_with_host<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self, &Host) -> Result<T, Abort> + Send + 'static,
+    ) -> Thread<T> {
         let session = self.clone();
         let on_host = move || {
             let host = Host::with_view(Arc::clone(&session.view))
@@ -81,11 +93,7 @@ impl Session {
             for known in &*lock(&session.spin_loops) {
                 host.add_spin_loop(known.clone());
             }
-            let verdicts = Arc::clone(&session.verdicts);
-            let result = Tester::new(&host, &session.launcher, verdicts).and_then(|tester| {
-                lock(&session.spin_loops).extend(host.spin_loops());
-                work(tester)
-            });
+            let result = work(&session, &host);
             lock(&session.spin_loops).extend(host.spin_loops());
             if result.is_err() {
                 session.set_stopped(true);

@@ -22,7 +22,8 @@ pub(crate) fn sites(points: &[CrashPoint]) -> Vec<u64> {
     kinds.windows(3).map(hash).collect()
 }
 
-fn kind(point: &CrashPoint) -> u64 {
+/// A hash that is equal for the same call on files with similar names.
+pub(crate) fn kind(point: &CrashPoint) -> u64 {
     let (change, other) = match &point.change {
         FileChange::Create => ("create", ""),
         FileChange::Write(_) => ("write", ""),

@@ -112,7 +112,7 @@ impl Tester {
         let is_error = matches!(trial.fault, Fault::Error(..));
         let lineage = if is_error { Lineage::OtherRun } else { Lineage::SameRun };
         let printed = &aftermath.outcome.stdout;
-        let Verdict { is_new, mut problem, mut evidence, damaged } =
+        let Verdict { is_new, mut problem, mut evidence, damaged, lost } =
             self.judge(&mut aftermath.machine, printed, lineage)?;
 
         let mut reaction = Reaction::default();
@@ -136,10 +136,11 @@ impl Tester {
             points: Arc::clone(&self.cursor.points),
             trial: trial.clone(),
             site: self.cursor.sites[trial.moment],
-            class: self.class(&[trial], problem),
+            class: self.class(&[trial], problem, printed),
             problem,
             evidence,
             damaged,
+            lost,
             reaction,
         });
         Ok(Some(Tried { is_new, failure }))
@@ -172,8 +173,15 @@ impl Tester {
         }
     }
 
-    fn class(&self, trials: &[&Trial], problem: Problem) -> Class {
-        if trials.iter().all(|trial| trial.fault.kind() != FaultKind::PowerLoss) {
+    /// The class of a problem after these faults, before which the command has `printed` these lines.
+    fn class(&self, trials: &[&Trial], problem: Problem, printed: &[String]) -> Class {
+        // Deleting such a store would lose nothing.
+        let is_empty_store = self.launcher.test.spec.writes.is_some()
+            && printed.is_empty()
+            && self.oracle.reference.old_state.stdout.is_empty();
+        if is_empty_store && problem != Problem::SecondTryDiffers {
+            Class::Creation
+        } else if trials.iter().all(|trial| trial.fault.kind() != FaultKind::PowerLoss) {
             Class::Damage
         } else if self.launcher.test.spec.durable
             || self.oracle.reference.is_incremental()
@@ -228,10 +236,11 @@ impl Tester {
             points: Arc::clone(&cursor.points),
             trial: trial.clone(),
             site: cursor.sites[trial.moment],
-            class: self.class(&[&recovery.after, trial], problem),
+            class: self.class(&[&recovery.after, trial], problem, &printed),
             problem,
             evidence: verdict.evidence,
             damaged: verdict.damaged,
+            lost: verdict.lost,
             reaction: Reaction::default(),
         }))
     }

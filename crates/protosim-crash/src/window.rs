@@ -43,7 +43,7 @@ pub(crate) fn calls(
     let points = &group.example.points;
     let origin = group.diagnosis.origin + 1;
     let opening = group.diagnosis.opening + 1;
-    let example = group.example.trial.call_number();
+    let example = group.worst.trial.call_number();
     let closing = (example..cursor.exit()).find(|moment| !group.moments.contains(moment));
     let closing = closing.unwrap_or_else(|| cursor.exit());
     let numbers =

@@ -334,6 +334,26 @@ print(*db.iterdump(), *db.execute('pragma integrity_check'))";
     test("--only-faults kill", "extra").has(exit::SAFETY, &["`--state`"]);
 }
 
+/// A store with one file for each key. `$1` is `sync` if it is to be durable.
+const FILE_STORE: &str = "while read key value; do
+    if echo $key $value >data/new && $1 data/new && mv data/new data/$key && $1 data
+    then echo ok; else echo error; fi
+done";
+
+#[test]
+fn store_gets_its_writes_from_the_command() {
+    let project = Project::empty("driven");
+    project.write("put", FILE_STORE);
+    let test = |sync: &str| {
+        project.shell(&format!(
+            "$PROTOSIM crash --jobs 1 --writes 3 --only-faults power-loss --setup 'mkdir data' \
+             --put 'sh put {sync}' --list 'find data -name k\\* | xargs -r cat'"
+        ))
+    };
+    test("sync").exits(exit::OK);
+    test("true").has(exit::SAFETY, &["`--list`", "acknowledged"]).lacks("`--state`");
+}
+
 #[test_kind::slow]
 fn each_mistake_of_the_example_store_is_one_finding() {
     let project = Project::empty("storage-engine");
@@ -353,7 +373,7 @@ fn each_mistake_of_the_example_store_is_one_finding() {
         let record = project
             .shell(&format!(
                 "$PROTOSIM crash --jobs 1 {duration} --format json --setup 'mkdir data' \
-                 --state '{workload} show {mistake}' -- {workload} put {mistake}"
+                 --put '{workload} put {mistake}' --list '{workload} list {mistake}'"
             ))
             .record();
         let findings = record["findings"].as_array().unwrap();

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use protosim_engine::format::{count, counted};
 use protosim_kernel::Machine;
 
 use super::{Assessment, Lineage, Oracle, Problem, Verdict};
@@ -18,6 +19,23 @@ use crate::run::{Abort, Outcome, Run};
 impl Oracle {
     /// The verdict on a disk, after the command has `printed` these lines.
     pub(crate) fn verdict(&self, assessment: &Assessment, printed: &[String]) -> Verdict {
+        let mut verdict = self.uncounted_verdict(assessment, printed);
+        let all = &self.reference.acknowledgements;
+        let acknowledged = printed.iter().filter(|line| all.includes(line)).count();
+        let (lost, fate) = match verdict.problem {
+            Some(Problem::Unreadable) => (acknowledged, "unreadable"),
+            Some(Problem::AcknowledgedLost) => (all.lost(printed, &assessment.tally).len(), "lost"),
+            Some(_) | None => (0, ""),
+        };
+        if lost > 0 {
+            let verb = if lost == 1 { "is" } else { "are" };
+            let lines = counted(acknowledged as u64, "acknowledged line");
+            verdict.evidence.insert(0, format!("{} of {lines} {verb} {fate}", count(lost as u64)));
+        }
+        Verdict { lost, ..verdict }
+    }
+
+    fn uncounted_verdict(&self, assessment: &Assessment, printed: &[String]) -> Verdict {
         let Assessment { verdict, tally, unknown, failed_state } = assessment;
         if verdict.problem.is_some_and(|problem| problem <= Problem::AcknowledgedLost) {
             return verdict.clone();
@@ -152,6 +170,13 @@ impl Oracle {
         let launcher = &self.reference.launcher;
         if !run.outcome.is_cut_short && !run.outcome.is_success() {
             let evidence = run.outcome.describe("the second try");
+            return Ok(Some(Verdict::not_new(Some(Problem::SecondTryFails), evidence)));
+        }
+        let lacks_pairs =
+            launcher.test.spec.writes.is_some_and(|writes| before.stdout.len() < writes as usize);
+        if lacks_pairs && run.outcome.stdout.is_empty() {
+            let mut evidence = vec!["the store opens, but refuses each new write".to_owned()];
+            evidence.extend(run.outcome.describe("the second try"));
             return Ok(Some(Verdict::not_new(Some(Problem::SecondTryFails), evidence)));
         }
         launcher.install_output(&mut run.machine, &[printed, &run.outcome.stdout].concat())?;

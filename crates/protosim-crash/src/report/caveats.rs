@@ -43,7 +43,9 @@ fn of_commits(
     verdicts: &Verdicts,
 ) -> Result<Vec<String>, Abort> {
     let mut caveats = Vec::new();
-    if !reference.new.reads_output {
+    if let Some(writes) = args.spec.writes {
+        caveats.push(format!("overwrites, deletions, transactions, and more than {writes} writes"));
+    } else if !reference.new.reads_output {
         caveats
             .push("whether several lines appear together: each is checked on its own".to_owned());
     }

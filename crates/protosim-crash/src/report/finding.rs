@@ -52,10 +52,12 @@ pub(super) struct CrashFinding {
     /// The affected files. The first one is that of the example.
     pub(super) paths: Vec<String>,
     pub(super) window: Vec<WindowCall>,
-    /// The fault of one failure.
+    /// The fault of the failure that loses the most.
     pub(super) example: String,
     /// What was wrong after that fault.
     pub(super) evidence: Vec<String>,
+    /// The number of acknowledged lines that were lost or unreadable then.
+    lost: usize,
     pub(super) explanation: String,
     /// The experiments that confirm `cause` and `explanation`. Without any, both are a guess.
     pub(super) proof: Option<String>,
@@ -78,7 +80,7 @@ impl CrashFinding {
         args: &CrashArgs,
         known: &Known,
     ) -> Result<Option<Self>, Abort> {
-        let failure = group.example;
+        let failure = group.worst;
         let recovery = failure.recovery.as_ref();
         let Some(repeated) = tester.repeat(recovery, &failure.trial)? else { return Ok(None) };
 
@@ -89,7 +91,8 @@ impl CrashFinding {
             None => window::calls(group, &mut tester.cursor, scope)?,
         };
 
-        let signatures = signatures(group);
+        let signatures: BTreeSet<_> =
+            std::iter::once(group).chain(&group.merged).flat_map(signatures).collect();
         let reasons: Option<Vec<_>> = signatures.iter().map(|own| known.get(own)).collect();
         let known = reasons.and_then(|reasons| reasons.first().copied().cloned());
         let status = if known.is_some() {
@@ -116,8 +119,9 @@ impl CrashFinding {
             window,
             example: window::describe_faults(tester, recovery, &failure.trial)?,
             evidence: repeated.evidence,
+            lost: repeated.lost,
             explanation,
-            proof: proof::confirm(tester, failure, &group.diagnosis)?,
+            proof: proof::confirm(tester, group.example, &group.diagnosis)?,
             fix,
             file_systems: advice::file_systems(group),
             hint: advice::hint(group, &test),
@@ -127,7 +131,8 @@ impl CrashFinding {
     }
 
     pub(super) fn quotations(&mut self) -> impl Iterator<Item = &mut String> {
-        self.evidence.iter_mut().chain(self.window.iter_mut().map(|call| &mut call.text))
+        let calls = self.window.iter_mut().map(|call| &mut call.text);
+        self.evidence.iter_mut().chain([&mut self.example]).chain(calls)
     }
 }
 
