@@ -167,8 +167,6 @@ class Build:
             config = shutil.copytree(source, self.examples / source.name) / "protosim.toml"
             if "[workload]" in celery:
                 edit(config, OLD_KEYS)
-            if "warm_start" not in celery:
-                edit(config, {"warm_start = true\n": ""})
 
         suite = self.examples / "suite"
         for name in ("app", "tests"):
@@ -472,21 +470,6 @@ def shares(_, new, args):
             counted / (record["costs"]["cpu_ns"] - times["boot"]))
 
 
-def warm_starts(_, new, args):
-    """The same seeds with and without `warm_start`. The boot is in the cache."""
-    table("warm_start", "seeds", "on, s", "failed", "off, s", "failed", "speedup")
-    for name in chosen(["celery", "suite", "bullmq"], args):
-        count, example = SWEEPS[name]
-        config = new.examples / name / "protosim.toml"
-        cells = []
-        for before, after in [("true", "false"), ("false", "true")]:
-            new.boot(example)
-            cpu, record, _ = new.sweep(example, f"1..{1 + (args.seeds or count)}")
-            cells += [cpu, record["failed"]]
-            edit(config, {f"warm_start = {before}": f"warm_start = {after}"})
-        row(name, record["seeds"], *cells, cells[2] / cells[0])
-
-
 def caches(_, new, args):
     """Compares the hashes of one seed. `--cold` uses no cache and no snapshot."""
     def last_hash(example, *words):
@@ -638,7 +621,7 @@ def executable(name):
 
 def main():
     parts = {part.__name__: part for part in (
-        sweeps, replays, reports, waits, passes, peaks, shares, warm_starts, caches, shrinking, idle,
+        sweeps, replays, reports, waits, passes, peaks, shares, caches, shrinking, idle,
         jobs, memory, growth, boot)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"some of: {' '.join(parts)}")

@@ -24,8 +24,9 @@ use protosim_workloads::REGISTRY;
 use protosim_workloads::maelstrom::{Invocation, Maelstrom};
 
 use crate::docker::{self, DockerArgs};
+use crate::doctor::{DoctorArgs, DoctorRecord};
 use crate::init::InitArgs;
-use crate::{check, crash, init};
+use crate::{check, crash, doctor, init};
 
 const MAELSTROM: &str = "maelstrom";
 
@@ -39,8 +40,12 @@ enum OwnCommand {
     Check(Box<CheckArgs>),
     /// Test the crash consistency of a command under kills, power losses and disk errors.
     Crash(Box<CrashArgs>),
-    /// Create a protosim.toml from a Compose file or a sample.
+    /// Create a protosim.toml from a Compose file, a Procfile or a sample.
     Init(InitArgs),
+    /// Check your protosim.toml: run it once without faults, and show what it tests and excuses.
+    Doctor(DoctorArgs),
+    /// Print a guide to writing tests for a coding agent, as a SKILL.md file.
+    Skill,
     /// Test a Maelstrom node, with the options of `maelstrom test`.
     Maelstrom,
     /// Remove cached images, boots and builds that were not used for two weeks.
@@ -103,7 +108,7 @@ fn common_options(command: &str) -> Option<&'static [&'static str]> {
         "shrink" => &["shrink-limit", "out", "jobs", "config"],
         "scenario" => &["config"],
         "check" => &["model", "level", "report", "format"],
-        "crash" => &["state", "setup", "recover", "durable", "ignore", "duration"],
+        "crash" => &["put", "list", "state", "setup", "recover", "durable", "ignore", "duration"],
         _ => return None,
     })
 }
@@ -148,6 +153,8 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
         OwnCommand::Check(args) => return check::run(&args),
         OwnCommand::Crash(args) => return crash::run(*args),
         OwnCommand::Init(args) => return init::run(&args),
+        OwnCommand::Doctor(args) => return doctor::run(args),
+        OwnCommand::Skill => print(include_str!("../template/SKILL.md"))?,
         OwnCommand::Maelstrom => {
             return Err(CliError::usage("`maelstrom` must be the first argument"));
         }
@@ -188,6 +195,7 @@ fn schema_of(subject: SchemaSubject, config: ConfigArgs) -> Result<String, CliEr
             &[
                 |generator| generator.subschema_for::<CheckRecord>(),
                 |generator| generator.subschema_for::<CrashRecord>(),
+                |generator| generator.subschema_for::<DoctorRecord>(),
                 |generator| generator.subschema_for::<ReplayRecord>(),
             ],
             &protosim_suite::RECORD_FIELDS,

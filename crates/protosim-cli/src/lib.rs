@@ -17,6 +17,7 @@
 //! |---|---|
 //! | `crash` | `protosim crash`, whose search is in `protosim-crash` |
 //! | `init` | `protosim init`, which writes a first configuration |
+//! | `doctor` | `protosim doctor`, which checks a configuration |
 //! | `docker` | `protosim replay --docker` |
 //! | `check`, `prune` | two commands that simulate nothing |
 
@@ -25,6 +26,7 @@ mod command;
 mod crash;
 mod debug_log;
 mod docker;
+mod doctor;
 mod init;
 mod prune;
 

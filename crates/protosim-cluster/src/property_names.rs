@@ -2,6 +2,8 @@
 //!
 //! Workloads declare their own. The manual lists each constant whose comment starts like these.
 
+use crate::config::HealthProperty;
+
 /// Violated when a server exits unexpectedly, or a process crashes. `restart` and
 /// `children_may_crash` relax this.
 pub const NO_CRASH: &str = "no-crash";
@@ -39,3 +41,9 @@ pub const TEST: &str = "test";
 
 /// Violated when a sanitizer or Go's race detector prints a report.
 pub const SANITIZER: &str = "no-sanitizer-report";
+
+/// Whether this property concerns one program, and not the work of the application. A run with
+/// background jobs goes on after such a failure, which would otherwise hide every lost job.
+pub(crate) fn is_shallow(property: &str) -> bool {
+    [NO_CRASH, NO_PANIC, NO_FORBIDDEN_LOG, HealthProperty::NoDeadThread.name()].contains(&property)
+}

@@ -42,9 +42,13 @@ pub type Settings = BTreeMap<String, String>;
 /// The kind of each fault in a scenario.
 pub(crate) fn fault_kinds(scenario: &Scenario) -> impl Iterator<Item = FaultKind> {
     let steps = scenario.steps.iter().filter_map(|step| FaultKind::of(step.action.fault()?));
-    let is_lossy = scenario.network != scenario.network.without_faults();
-    let has_packet_faults = is_lossy || !scenario.packet_faults.is_empty();
-    steps.chain(has_packet_faults.then_some(FaultKind::Packets))
+    steps.chain(has_packet_faults(scenario).then_some(FaultKind::Packets))
+}
+
+/// Whether a scenario loses, repeats or delays packets apart from its steps.
+#[must_use]
+pub fn has_packet_faults(scenario: &Scenario) -> bool {
+    scenario.network != scenario.network.without_faults() || !scenario.packet_faults.is_empty()
 }
 
 /// The names of what a scenario varies for a test command.
@@ -415,6 +419,12 @@ impl Section {
     /// Records all faults that seeds like this one aim at round trips. This changes only reports.
     pub fn set_round_trip_plan(&mut self, plan: BTreeMap<String, Hits>) {
         self.fixed.round_trip_plan = plan;
+    }
+
+    /// The number of runs in the lap to which its seed belongs, or else zero.
+    #[must_use]
+    pub const fn lap_length(&self) -> u64 {
+        self.fixed.lap.length
     }
 
     /// Fills in what a file may leave out, and what the cluster fixes.

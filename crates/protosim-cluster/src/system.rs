@@ -233,6 +233,7 @@ impl ScenarioRules for Programs {
                 crate::scenario::invalid_code_location(step),
                 fault.and_then(|fault| crate::dns::invalid_fault(config, fault)),
                 fault.and_then(|fault| crate::http_faults::invalid_fault(config, fault)),
+                fault.and_then(|fault| crate::job_faults::invalid_fault(config, fault)),
                 fault.and_then(crate::time_skip::invalid_fault),
                 round_trips::invalid_trigger(config, step),
                 fault.and_then(|fault| protected_target(cluster, fault, step.on.as_ref())),

@@ -21,7 +21,7 @@ use dyn_clone::DynClone;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::run::{
-    ExperimentCounts, Finding, Outcome, PropertyResult, Reservations, Symptoms,
+    ExperimentCounts, Finding, Outcome, Part, PropertyResult, Reservations, Symptoms,
 };
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -164,6 +164,16 @@ pub trait Workload: Debug + Send + Sync {
     /// Describes a packet between its agents, for traces.
     fn describe(&self, packet: &Packet) -> Option<String> {
         None
+    }
+
+    /// Follows one piece of work through a run that has ended, for a user who checks the test.
+    fn example(&self, world: &World) -> Vec<Part> {
+        Vec::new()
+    }
+
+    /// What its settings allow that would otherwise be a failure, as sentences.
+    fn allowances(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// Collects statistics about a run that has passed. `counters` has the sums of all agents.

@@ -19,7 +19,7 @@ use regex::Regex;
 use crate::container::Definition;
 use crate::file::Manifest;
 use crate::layout::{self, Server};
-use crate::lookup::{Environment, Lookup};
+use crate::lookup::{Environment, Lookup, add_modules};
 use crate::mock::{MockTable, tls};
 use crate::placeholders::Values;
 use crate::scope::Scope;
@@ -46,6 +46,8 @@ pub struct Builder<'a> {
     pub values: Values,
     /// The paths and contents of files for all machines without an image.
     pub common_files: Vec<(String, String)>,
+    /// A directory of those files, in which Python and Node.js must find modules.
+    pub module_directory: Option<&'static str>,
     /// The machines so far: all servers, and then the clients.
     pub machines: Vec<MachineConfig>,
     /// The load of the workloads so far.
@@ -107,6 +109,7 @@ impl<'a> Builder<'a> {
         values.extend(settings.clone());
 
         let mut lookup = Lookup::new(directory);
+        lookup.show_link_targets();
         for text in &manifest.visible {
             text.locate(lookup.show(&text.fill(&values)?))?;
         }
@@ -123,6 +126,7 @@ impl<'a> Builder<'a> {
         Ok(Self {
             values,
             common_files: Vec::new(),
+            module_directory: None,
             machines: Vec::new(),
             load: Load::new(count(servers.len()), timeout),
             timeout,
@@ -238,6 +242,12 @@ impl<'a> Builder<'a> {
         }
         for (name, value) in self.manifest.environment.iter().chain(machine.environment) {
             environment.insert(name.get_ref().clone(), value.fill(&values)?);
+        }
+        if machine.container.is_none() {
+            self.lookup.borrow_mut().show_modules(&environment);
+            if let Some(directory) = self.module_directory {
+                add_modules(&mut environment, directory);
+            }
         }
         for (path, contents) in machine.files {
             let path = Path::new("/data").join(path.fill(&values)?);

@@ -19,17 +19,18 @@ use crate::value::{Result, Several, Spanned, Table, duration, within};
 /// The keys that each workload with clients has in its table.
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct ClientKeys {
-    /// The number of client machines. Defaults to 3 for a model and for jobs, to 2 for a store with
-    /// a `driver`, and otherwise to 1.
+    /// The number of client machines. Defaults to 2 for a store with a `driver` and for jobs with a
+    /// function in `submit`, to 3 for other jobs and for a model, and otherwise to 1.
     clients: Option<Spanned<u8>>,
     /// Additional environment variables for the clients.
     #[serde(default)]
-    environment: Table,
+    pub(crate) environment: Table,
     /// Files to create under `/data` on each client, by path.
     #[serde(default)]
-    files: Table,
-    /// Commands that run once on the first client, when all servers are ready.
-    setup: Several<String>,
+    pub(crate) files: Table,
+    /// Commands that run once on the first client, when all servers are ready. With `worker`, they run
+    /// before the workers start instead.
+    pub(crate) setup: Several<String>,
     /// Lets a client's child processes crash without failing the run. Defaults to true, except for
     /// a store.
     children_may_crash: Option<bool>,

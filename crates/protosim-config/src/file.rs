@@ -60,7 +60,8 @@ pub(crate) struct Manifest {
     /// Directories to search for programs before your `PATH`. A `*` selects the highest version.
     #[serde(default)]
     pub(crate) path: Vec<Text>,
-    /// Additional host directories that machines can read.
+    /// Additional host directories that machines can read. They already see this file's directory,
+    /// the installations of their programs, and the directories in `PYTHONPATH` and `NODE_PATH`.
     #[serde(default)]
     pub(crate) visible: Vec<Text>,
     /// Your own placeholders, which `--set` can override. Given a list, each seed picks one value.
@@ -120,6 +121,9 @@ pub(crate) struct Group {
     /// Additional environment variables.
     #[serde(default)]
     pub(crate) environment: Table,
+    /// The working directory of its commands, relative to this file. Defaults to `/data`, which is on
+    /// the machine's own disk.
+    pub(crate) directory: Option<Text>,
     /// Files to create under `/data`, by path. Those that start with `#!` are executable.
     #[serde(default)]
     pub(crate) files: Table,
@@ -137,18 +141,14 @@ pub(crate) struct Group {
     pub(crate) grace: Option<Spanned<Span>>,
     /// Makes a deploy start the new processes while the old ones are still shutting down.
     pub(crate) overlap: Option<Spanned<bool>>,
-    /// Speeds up restarts by resuming a saved process. Its clock lags until it first waits or uses
-    /// the network.
-    #[serde(default)]
-    pub(crate) warm_start: bool,
     /// The readiness probe. All given conditions must hold. Without any, a machine is ready at
     /// once.
     #[serde(default)]
     pub(crate) ready: Ready,
-    /// Restarts a program that exits, aborts or panics, after `timeout`, instead of failing the
-    /// run. With `"on-failure"`, an exit with code 0 leaves it down. Summaries count the restarts.
-    #[serde(default)]
-    pub(crate) restart: RestartKey,
+    /// Restarts a program that exits, aborts or panics, instead of failing the run. `true` always
+    /// does, like Kubernetes. With `"on-failure"`, an exit with code 0 fails the run. `"systemd"` and
+    /// `"supervisord"` also give up on a crash loop, as their defaults do. Defaults to false.
+    pub(crate) restart: Option<RestartKey>,
     /// Lets child processes crash without failing the run.
     #[serde(default)]
     pub(crate) children_may_crash: bool,

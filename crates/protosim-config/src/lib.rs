@@ -11,7 +11,8 @@
 //! - Syntax: `value` keeps source positions, `placeholders` fills in `{name}`, and `schema`
 //!   describes the file to editors.
 //! - Machines: `layout` names them, `servers`, `clients` and `mock` build them, and `container` and
-//!   `volumes` apply Docker's rules. `services` has the databases and brokers that need only a name.
+//!   `volumes` apply Docker's rules. `services` has the databases and brokers that need only a name,
+//!   and `workers` the machines that need only a command.
 //! - Commands: `scope` resolves them for one machine, and `lookup` finds their programs on the
 //!   host.
 //! - `host` has what a command inherits from the user's shell if there is no file.
@@ -39,6 +40,7 @@ mod servers;
 mod services;
 mod value;
 mod volumes;
+mod workers;
 mod workload;
 
 pub use builder::Builder;
@@ -47,7 +49,7 @@ pub use container::Definition;
 pub use host::{FOREIGN_DIRECTORIES, HostEnvironment};
 pub use load::{load, load_servers};
 pub use lookup::{Environment, Lookup, interpreter, program_in_image};
-pub use placeholders::{Values, fill};
+pub use placeholders::{Values, escape, fill};
 pub use protosim_cluster::config::tomorrow;
 pub use registry::Registry;
 pub use schema::schema;
@@ -58,4 +60,5 @@ pub use value::{
     OneOrMany, Result, Several, Spanned, Table, Text, duration, within, without_effect,
 };
 pub use volumes::bind;
+pub use workers::WORKERS;
 pub use workload::{Parameter, Registration, Role, ServiceUse, WorkloadSettings, WorkloadTable};

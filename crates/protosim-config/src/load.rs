@@ -110,6 +110,7 @@ impl Source {
         // Images depend on parameters, and workloads derive further parameters from images.
         manifest.fix_parameters(fixed);
         manifest.add_known_services(&directory).map_err(locate)?;
+        manifest.add_workers(&directory).map_err(locate)?;
         manifest.load_containers(&directory, flags, &locate)?;
         manifest.discover(registry).map_err(locate)?;
         manifest.fix_parameters(fixed);

@@ -22,6 +22,9 @@ const ENVIRONMENT: [(&str, &str); 4] = [
     ("PYTHONUNBUFFERED", "1"),
 ];
 
+/// The variables with the search paths of interpreters.
+const MODULE_PATHS: [&str; 2] = ["PYTHONPATH", "NODE_PATH"];
+
 const SYSTEM_PATH: [&str; 6] =
     ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
@@ -81,16 +84,37 @@ impl Lookup {
         }
     }
 
-    /// Lets machines read a directory of the host.
+    /// Lets machines read a directory of the host. Returns its absolute path.
     ///
     /// # Errors
     ///
     /// If it does not exist.
-    pub fn show(&mut self, directory: &str) -> Result<(), Diagnostic> {
+    pub fn show(&mut self, directory: &str) -> Result<PathBuf, Diagnostic> {
         let directory = fs::canonicalize(self.directory.join(directory))
             .map_err(|error| format!("cannot read {directory}: {error}"))?;
-        self.visible.insert(directory);
-        Ok(())
+        self.visible.insert(directory.clone());
+        Ok(directory)
+    }
+
+    /// Lets machines read the directories in which these variables tell interpreters to find modules.
+    pub(crate) fn show_modules(&mut self, environment: &Environment) {
+        let lists = MODULE_PATHS.iter().filter_map(|name| environment.get(*name));
+        for directory in lists.flat_map(|list| list.split(':')) {
+            // A relative path starts on the machine, and so may a missing one.
+            if directory.starts_with('/') && !Path::new(directory).starts_with("/data") {
+                self.show(directory).ok();
+            }
+        }
+    }
+
+    /// Lets machines read the directories to which the test's own directory has symbolic links.
+    pub(crate) fn show_link_targets(&mut self) {
+        let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
+        let links = entries.map(|entry| entry.path()).filter(|path| path.is_symlink());
+        let targets = links.flat_map(fs::canonicalize).filter(|target| target.is_dir());
+        // A link to a parent, such as the home directory, would show far more than the project.
+        let targets = targets.filter(|target| !self.directory.starts_with(target));
+        self.visible.extend(targets.filter(|target| !is_volatile(target)));
     }
 
     /// Adds a directory to `PATH`. The component `*` stands for the last name that fits, such as
@@ -256,6 +280,14 @@ impl Lookup {
     }
 }
 
+/// Lets interpreters find modules in this directory, after those of the user.
+pub(crate) fn add_modules(environment: &mut Environment, directory: &str) {
+    for name in MODULE_PATHS {
+        let list = environment.entry(name.to_owned()).or_default();
+        *list = if list.is_empty() { directory.to_owned() } else { format!("{list}:{directory}") };
+    }
+}
+
 fn host_path() -> Vec<PathBuf> {
     std::env::var_os("PATH").iter().flat_map(std::env::split_paths).collect()
 }
@@ -389,6 +421,14 @@ pub(crate) fn check_format(path: &Path) -> Result<(), Diagnostic> {
     };
     Err(Diagnostic::new(format!("{} {found}", path.display()))
         .hint(format!("use a build for Linux on {MACHINE}")))
+}
+
+/// Whether the host keeps changing this directory, so that a run which reads it would not repeat.
+fn is_volatile(directory: &Path) -> bool {
+    ["/tmp", "/var", "/var/tmp"].iter().any(|own| directory == Path::new(own))
+        || ["/dev", "/proc", "/run", "/sys", "/var/log"]
+            .iter()
+            .any(|own| directory.starts_with(own))
 }
 
 #[cfg(test)]

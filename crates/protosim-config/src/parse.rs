@@ -84,8 +84,9 @@ pub(crate) fn parse_workload(
 
     let deserializer =
         |table| ValueDeserializer::from(toml::Spanned::new(span.clone(), DeValue::Table(table)));
-    let table =
+    let mut table =
         (registration.parse)(deserializer(own)).map_err(|error| explain(&error, &client_keys))?;
+    table.complete()?;
     let keys =
         ClientKeys::deserialize(deserializer(shared)).map_err(|error| explain(&error, &[]))?;
     Ok(Entry {

@@ -38,6 +38,24 @@ pub fn fill(text: &str, values: &Values) -> Result<String, Diagnostic> {
     Ok(filled + rest)
 }
 
+/// The text that [`fill`] turns into `text`, whatever the values are.
+#[must_use]
+pub fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('{') {
+        escaped += before;
+        if let Some((word, tail)) = word(after).filter(|_| !before.ends_with('$')) {
+            escaped += &format!("{{{{{word}}}}}");
+            rest = tail;
+        } else {
+            escaped.push('{');
+            rest = after;
+        }
+    }
+    escaped + rest
+}
+
 /// Splits `word}rest`.
 fn word(text: &str) -> Option<(&str, &str)> {
     let (word, rest) = text.split_once('}')?;

@@ -79,6 +79,11 @@ impl Scope {
         Ok(program)
     }
 
+    /// Lets machines read a directory of the host. Returns its absolute path.
+    pub(crate) fn show(&self, directory: &str) -> Result<String> {
+        Ok(self.lookup.borrow_mut().show(directory)?.display().to_string())
+    }
+
     /// Lets machines see the host programs that a shell line names, as far as they exist.
     pub fn expose_programs(&self, line: &str) {
         // In a line with shell syntax, each word is looked up.

@@ -38,14 +38,21 @@ impl<'a> Builder<'a> {
     /// The context of the commands on the server at this position.
     pub fn server_scope(&self, position: u8) -> Result<Scope> {
         let Server { name, table, index, .. } = &self.servers[usize::from(position)];
-        self.scope(&Identity {
+        let mut scope = self.scope(&Identity {
             name,
             position,
             index: *index,
             environment: &table.environment,
             files: &table.files,
             container: table.container.as_ref(),
-        })
+        })?;
+        if let Some(text) = &table.directory {
+            if table.container.is_some() {
+                without_effect("directory", Some(text), "a container has its own")?;
+            }
+            scope.directory = Some(text.locate(scope.show(&text.fill(&scope.values)?))?);
+        }
+        Ok(scope)
     }
 
     /// The image and the service of the server at this position, if it is a container.
@@ -61,6 +68,7 @@ impl<'a> Builder<'a> {
             without_effect("rollback", table.rollback.as_ref(), "there is no `upgrade`")?;
         }
 
+        let restart = table.restart.unwrap_or_default();
         let mut machine = MachineConfig {
             aliases: aliases(table, &scope)?,
             published_port: table.published_port,
@@ -77,9 +85,9 @@ impl<'a> Builder<'a> {
             run: services(server, &scope)?,
             upgrade: scope.programs(table.upgrade.as_ref())?,
             ready: readiness(table, &scope)?,
-            starts_warm: table.warm_start,
-            restart: table.restart.0,
-            may_panic: table.restart.0 != Restart::Never,
+            restart: restart.policy,
+            init_system: restart.init_system,
+            may_panic: restart.policy != Restart::Never,
             children_may_crash: table.children_may_crash,
             rolls_back: table.rollback.as_ref().is_some_and(|rollback| *rollback.get_ref()),
             leader: table.leader.as_ref().map(|text| text.pattern(&scope.values)).transpose()?,

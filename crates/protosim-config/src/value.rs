@@ -7,7 +7,7 @@ use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut, RangeInclusive};
 
-use protosim_cluster::config::Restart;
+use protosim_cluster::config::{InitSystem, Restart};
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use regex::Regex;
@@ -163,9 +163,12 @@ impl<'de> Deserialize<'de> for Word {
     }
 }
 
-/// The value of the key `restart`: a boolean, or `"on-failure"`.
+/// The value of the key `restart`: a boolean, or the name of a policy.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct RestartKey(pub(crate) Restart);
+pub(crate) struct RestartKey {
+    pub(crate) policy: Restart,
+    pub(crate) init_system: Option<InitSystem>,
+}
 
 impl JsonSchema for RestartKey {
     fn inline_schema() -> bool {
@@ -177,7 +180,8 @@ impl JsonSchema for RestartKey {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "anyOf": [{ "type": "boolean" }, { "type": "string", "enum": ["on-failure"] }] })
+        let names = ["on-failure", "systemd", "supervisord"];
+        json_schema!({ "anyOf": [{ "type": "boolean" }, { "type": "string", "enum": names }] })
     }
 }
 
@@ -187,18 +191,27 @@ impl<'de> Deserialize<'de> for RestartKey {
         #[serde(rename_all = "kebab-case")]
         enum Policy {
             OnFailure,
+            Systemd,
+            Supervisord,
         }
         #[derive(Deserialize)]
-        #[serde(untagged, expecting = "expected true, false or \"on-failure\"")]
+        #[serde(
+            untagged,
+            expecting = "expected true, false, \"on-failure\", \"systemd\" or \"supervisord\""
+        )]
         enum Written {
             Flag(bool),
             Named(Policy),
         }
-        Ok(Self(match Written::deserialize(deserializer)? {
-            Written::Flag(false) => Restart::Never,
-            Written::Flag(true) => Restart::Always,
-            Written::Named(Policy::OnFailure) => Restart::OnFailure(u32::MAX),
-        }))
+        let on_failure = Restart::OnFailure(u32::MAX);
+        let (policy, init_system) = match Written::deserialize(deserializer)? {
+            Written::Flag(false) => (Restart::Never, None),
+            Written::Flag(true) => (Restart::Always, None),
+            Written::Named(Policy::OnFailure) => (on_failure, None),
+            Written::Named(Policy::Systemd) => (on_failure, Some(InitSystem::Systemd)),
+            Written::Named(Policy::Supervisord) => (on_failure, Some(InitSystem::Supervisord)),
+        };
+        Ok(Self { policy, init_system })
     }
 }
 

@@ -23,8 +23,18 @@ use crate::value::{Result, Text};
 /// workloads with clients share.
 #[expect(unused_variables, reason = "the names document the arguments")]
 pub trait WorkloadTable: Debug + Send + Sync {
+    /// Fills in the keys that others imply. This follows the parsing at once.
+    fn complete(&mut self) -> Result<()> {
+        Ok(())
+    }
+
     /// The Compose service in whose image its clients run.
     fn service(&self) -> Option<ServiceUse<'_>> {
+        None
+    }
+
+    /// The command of the workers that the loader must add as the group `worker`.
+    fn worker(&self) -> Option<&Text> {
         None
     }
 

@@ -101,6 +101,7 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
         Fault::FailHttp { how, status, .. } => {
             format!("fail-http {affected}: {}", how.text(*status))
         }
+        Fault::FailJob { how, .. } => format!("fail-job on {affected}: a job {}", how.text()),
         Fault::SkipTime { to: Some(to), .. } => format!("skip-time to {to}"),
         Fault::SkipTime { by, to: None } => {
             format!("skip-time by {}", hours(by.unwrap_or_default()))

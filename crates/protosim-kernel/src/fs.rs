@@ -40,6 +40,7 @@ mod lock_gate;
 mod locks;
 pub(crate) mod lookups;
 mod mapping;
+mod misses;
 mod mount;
 mod mount_table;
 mod names;
@@ -119,6 +120,7 @@ pub(crate) struct FileSystem {
     /// It is empty unless the simulator has begun a recording.
     footprint: Footprint,
     lookups: Option<lookups::Recorder>,
+    misses: misses::Misses,
     locks: locks::Locks,
     pub(crate) lock_gate: LockGate,
     /// The inotify instances.
@@ -146,6 +148,7 @@ impl FileSystem {
             aio: aio::Aio::default(),
             footprint: Footprint::default(),
             lookups: None,
+            misses: misses::Misses::default(),
             locks: locks::Locks::default(),
             lock_gate: LockGate::default(),
             watchers: inotify::Watchers::default(),

@@ -59,7 +59,7 @@ pub use fs::{
     LockGate, LockHold, LockKind, Lookups, Loss, LostContents, Metadata, Mount, Permissions,
     Persistence, STRICT_ONLY, SharedChange, Source, Storage,
 };
-pub use machine::{Census, Delays, Hold, Machine, Stall, Totals};
+pub use machine::{Census, Delays, Hold, Machine, Stall, Timeouts, Totals};
 pub use net::SocketChange;
 pub use net::listening::{ListenAddress, Listener};
 pub use net::resource::Resource;
@@ -77,5 +77,4 @@ pub use process::scheduler::ContextSwitches;
 pub use process::shared_resources::{ResourceUses, SharedResource};
 pub use process::usage::{FileKind, ProcessUsage};
 pub use process::waits::{BlockedCall, ProcessStatus, ThreadStatus, WaitTarget};
-pub use process::warm_start::WarmStart;
 pub use process::{Core, HeldThread, Overtaker, Signal, TracedThread, Tracee, Tracer, TurnRecord};

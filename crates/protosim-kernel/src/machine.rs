@@ -17,7 +17,7 @@ mod stalls;
 mod usage;
 mod waits;
 
-pub use self::stalls::{Census, Delays, Hold, Stall};
+pub use self::stalls::{Census, Delays, Hold, Stall, Timeouts};
 pub use self::usage::Totals;
 use crate::clock::Clocks;
 use crate::config::{Command, Config};
@@ -26,7 +26,6 @@ use crate::kernel::Kernel;
 use crate::net::{self, Packet};
 use crate::platform::Platform;
 use crate::process::members::{self, Member};
-use crate::process::warm_start::{self, WarmStart};
 use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
 use crate::wait_queues::Channel;
@@ -161,20 +160,9 @@ impl Machine {
         Ok(job)
     }
 
-    /// As [`start`](Self::start), but the program does not depend on the seed or on the time until
-    /// it first uses the network, waits, or opens a newer file. Its clocks then jump ahead.
-    ///
-    /// # Errors
-    ///
-    /// If the program cannot be loaded.
-    pub fn start_warm(&mut self, command: &Command, origin: WarmStart) -> Result<Job, Error> {
-        self.jobs += 1;
-        let job = Job(self.jobs);
-        warm_start::begin(&mut self.kernel, job, origin);
-        warm_start::within(&mut self.kernel, job, |kernel| {
-            exec::start(kernel, &mut *self.platform, job, command)
-        })?;
-        Ok(job)
+    /// The paths that programs have missed in directories which do not show the host's files.
+    pub fn missed_paths(&self) -> impl Iterator<Item = &str> {
+        self.kernel.fs.missed_paths()
     }
 
     /// Appends bytes to the standard input of a job.
@@ -222,7 +210,6 @@ impl Machine {
     /// Ends all processes of a job with `SIGKILL`. The kernel closes their sockets, and keeps the
     /// data that they have not synced.
     pub fn kill(&mut self, job: Job) {
-        self.kernel.tasks.warm_starts.remove(&job);
         for pid in self.kernel.tasks.of_job(job) {
             self.kernel.tasks.disown(pid);
             exit::end_process(

@@ -9,8 +9,7 @@
 //! - Running: `scheduler` is the main loop, and picks from the `run_queue`, which `audit` checks.
 //!   `futex` and `time` put threads to sleep.
 //! - Life cycle: `fork`, `exec` with the loader `elf`, `exit`, `ids`, `groups` and `pidfd`.
-//!   `linking` and `warm_start` make the starts of a program equal, so that the platform can skip
-//!   them.
+//!   `linking` makes the starts of a program equal, so that the platform can skip them.
 //! - Memory: `memory` has the syscalls, `address_space` the table of mappings, and `segments`
 //!   System V shared memory.
 //! - Signals: `signal` queues them, `delivery` acts on them, and `signal_calls` has the syscalls.
@@ -75,7 +74,6 @@ mod tracee;
 mod tracing;
 pub(crate) mod usage;
 pub(crate) mod waits;
-pub(crate) mod warm_start;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -306,8 +304,6 @@ pub(crate) struct Tasks {
     container: Option<Job>,
     /// The threads that wait on futexes.
     futex_queues: BTreeMap<Waiter, Pid>,
-    /// The jobs that are in a warm start.
-    pub(crate) warm_starts: BTreeMap<Job, warm_start::Starting>,
     /// Counts futex waits, so that waiters can be woken in FIFO order.
     waits: u64,
     /// The threads that futex wakeups have reached. Only the analysis of a hang records them.

@@ -89,3 +89,13 @@ pub const WEB: &[Source] = &[
     embed!("web", "protosim_web/sqlite.py"),
     embed!("web", "protosim_web/wsgi.py"),
 ];
+
+/// The module `protosim_job` for Python and Node.js, through which a worker can run its jobs.
+pub const JOB_MODULES: [Source; 2] =
+    [embed!("jobs", "protosim_job.py"), embed!("jobs", "protosim_job.js")];
+
+/// The program that submits jobs through a function in Python.
+pub const PYTHON_SUBMITTER: Source = embed!("jobs", "submit.py");
+
+/// The program that submits jobs through a function in JavaScript.
+pub const NODE_SUBMITTER: Source = embed!("jobs", "submit.cjs");

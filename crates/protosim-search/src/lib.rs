@@ -19,10 +19,12 @@ mod focus;
 mod hostile;
 mod http;
 mod idle;
+mod jobs;
 mod leaks;
 mod orders;
 mod outages;
 mod processes;
+mod provoked;
 mod random;
 mod recovery;
 mod requests;
@@ -53,7 +55,9 @@ pub fn table() -> Searches {
         .with(delays::Delays, Share::Any)
         .with(processes::Processes, Share::Lap { turn: 4 })
         .with(round_trips::RoundTrips, Share::Lap { turn: 4 })
+        .with(jobs::Jobs, Share::Lap { turn: 3 })
         .with(recovery::Recovery, Share::Lap { turn: 2 })
+        .with(provoked::Provoked, Share::Lap { turn: 2 })
         .with(outages::Outages, Share::Lap { turn: 1 })
         .with(http::Http, Share::Lap { turn: 1 })
         .with(files::Files, Share::Lap { turn: 2 })

@@ -104,6 +104,7 @@ impl Run {
         let mut findings = self.findings.into_iter();
         let verdict = findings.next().map_or(Verdict::Pass, |first| Verdict::Fail(Box::new(first)));
         let details = ProgramDetails {
+            fails_for_all_seeds: false,
             booted_at: None,
             boot: Span::ZERO,
             search: "delays".to_owned(),

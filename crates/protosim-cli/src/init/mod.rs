@@ -6,7 +6,8 @@
 //! and `summary` describes that run. `needs_docker` warns of suites that cannot work here, and
 //! `build_context` of needless rebuilds.
 //!
-//! An empty directory gets a `sample` instead.
+//! A project with a job queue can get the test of its `worker` instead, and an empty directory gets a
+//! `sample`.
 
 mod build_context;
 mod command_line;
@@ -16,6 +17,7 @@ mod needs_docker;
 mod sample;
 mod script;
 mod summary;
+mod worker;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -26,6 +28,7 @@ use protosim_cluster::calm_run::CalmRun;
 use protosim_cluster::config::Flags;
 use protosim_cluster::scenario::Programs;
 use protosim_commands::CONFIG_FILE;
+use protosim_containers::compose::find_files;
 use protosim_engine::run::Verdict;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_harness::cli::{CliError, print, print_diagnostic};
@@ -33,21 +36,38 @@ use protosim_workloads::REGISTRY;
 
 use self::draft::Draft;
 use self::sample::{Starter, write_starter};
+use self::worker::Worker;
 
 const SUITE_TABLE: &str = "[workload.suite]";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct InitArgs {
-    /// A sample to start from. In an empty directory, the default is `store`.
-    #[arg(conflicts_with = "command")]
+    /// The kind of test. `jobs` takes the worker from your Procfile or Compose file. Without one, and
+    /// for `store`, you get a sample. In an empty directory, the default is `store`.
     kind: Option<Starter>,
     /// How you run your tests, such as `docker compose run api pytest`, `make test`, or
-    /// `'docker compose up -d db && npm test'`.
+    /// `'docker compose up -d db && npm test'`. After `jobs`: the command of your worker.
     #[arg(last = true)]
     command: Vec<String>,
 }
 
 pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, CliError> {
+    // A Compose file is more likely meant for a test suite, so its worker needs the word `jobs`.
+    let has_only_procfile = args.command.is_empty()
+        && Path::new("Procfile").exists()
+        && !Path::new(CONFIG_FILE).exists()
+        && find_files(".".as_ref()).is_empty();
+    if args.kind.map_or(has_only_procfile, |kind| kind == Starter::Jobs)
+        && let Some(worker) = Worker::find(&args.command)
+    {
+        worker.write_test()?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if args.kind.is_some() && !args.command.is_empty() {
+        return Err(
+            CliError::usage("the sample `store` takes no command").hint("leave one of them out")
+        );
+    }
     if args.kind.is_some() || args.command.is_empty() && guess::entries(".".as_ref()).is_empty() {
         write_starter(args.kind.unwrap_or(Starter::Store))?;
         return Ok(ExitCode::SUCCESS);

@@ -9,7 +9,7 @@ use protosim_workloads::REGISTRY;
 
 use super::write;
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Starter {
     /// A server that must keep what clients write.
     Store,

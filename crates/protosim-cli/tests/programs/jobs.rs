@@ -47,9 +47,6 @@ fn each_way_to_go_wrong_is_its_own_property() {
     let parts = ["no-lost-jobs", "Job 7700002 was accepted", "no row for 7700002"];
     let lost = queue("lost", lose, state).run(CALM);
     assert_snapshot!("report_of_a_lost_job", lost.has(exit::SAFETY, &parts).redacted());
-    queue("may-lose", lose, "expect = 'at-most-once'")
-        .run(CALM)
-        .has(exit::OK, &["missed a job 1 time, as `at-most-once` allows"]);
     let given_up = format!("{lose}; [ $id != 7700002 ] || echo $id >>failed");
     queue("given-up", &given_up, "failed = 'cat failed'").run(CALM).exits(exit::OK);
 
@@ -57,9 +54,6 @@ fn each_way_to_go_wrong_is_its_own_property() {
     queue("twice", repeat, "")
         .run(CALM)
         .has(exit::SAFETY, &["no-duplicate-jobs", "Job 7700001 was done more"]);
-    queue("may-repeat", repeat, "expect = 'at-least-once'")
-        .run(CALM)
-        .has(exit::OK, &["excused    the workers repeated a job"]);
     queue("columns", "echo row $id with key $id >>done", "").run(CALM).exits(exit::OK);
 
     let both = queue("both", ":", "failed = 'cat queue'");
@@ -134,6 +128,21 @@ fn submission_without_an_answer_may_or_may_not_count() {
 }
 
 #[test]
+fn weaker_guarantee_excuses_a_loss_or_a_duplicate_only_after_a_fault() {
+    let pause = json!({"at": "0s", "do": {"pause": {"node": "unused"}}, "for": "1s"});
+    let scenario = json!({"format": 1, "workload": {"requests": 3}, "steps": [pause]});
+    for (guarantee, work, excuse) in [
+        ("at-most-once", "[ $id = 7700002 ] || echo $id >>done", "missed a job 1 time"),
+        ("at-least-once", "echo $id >>done; echo $id >>done", "repeated a job"),
+    ] {
+        let project = queue(guarantee, work, &format!("expect = '{guarantee}'"));
+        project.run(CALM).has(exit::SAFETY, &["does not excuse this"]);
+        project.write("pause.json", scenario.to_string());
+        project.run("run pause.json").has(exit::OK, &[excuse]);
+    }
+}
+
+#[test]
 fn command_that_never_succeeds_fails_with_its_error() {
     let project = queue("typo", ":", "");
     project.write("done", "echo no such table >&2; exit 1");
@@ -143,7 +152,7 @@ fn command_that_never_succeeds_fails_with_its_error() {
 #[test]
 fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
     let mistakes = [
-        "workload.jobs.submit = 'true {id}'",
+        "workload.jobs.done = 'true'",
         "workload.jobs = { submit = 'true', done = 'true' }",
         "workload.jobs = { submit = 'true {id}', done = 'true {id}' }",
         "workload.model = { client = 'true', type = 'set', within = '1h' }",

@@ -58,6 +58,7 @@ mod sanitizers;
 mod schedules;
 mod services;
 mod settings;
+mod short_jobs;
 mod signatures;
 mod simulation;
 mod single_tests;

@@ -276,5 +276,5 @@ fn restarts_are_counted_and_on_failure_does_not_excuse_a_clean_exit() {
         .has(exit::OK, &["; excused: 2 restarts", "worker exited by itself 2 times, with code 0"]);
     sweep(3, "'on-failure'").has(exit::OK, &["2 times, with code 3"]);
     sweep(0, "'on-failure'").has(exit::CRASH, &["exits with 0 stays down"]);
-    sweep(0, "'sometimes'").has(exit::BAD_INPUT, &["expected true, false or \"on-failure\""]);
+    sweep(0, "'sometimes'").has(exit::BAD_INPUT, &["expected true, false, \"on-failure\""]);
 }

@@ -47,7 +47,7 @@ fn trigger_names_a_request_without_its_values() {
 #[test]
 fn late_replies_outlast_the_timeout_of_the_caller() {
     let project = application(WORK);
-    for (seed, why, length) in [(11, "late reply", "3.6s"), (12, "very late reply", "6.6s")] {
+    for (seed, why, length) in [(12, "late reply", "3.6s"), (13, "very late reply", "6.6s")] {
         let step = &drawn_steps(&project, seed)[0];
         assert_eq!([&step["why"], &step["for"]], [why, length]);
     }
@@ -56,9 +56,9 @@ fn late_replies_outlast_the_timeout_of_the_caller() {
 #[test]
 fn summary_lists_the_untried_faults() {
     application(WORK).run("sweep --seeds 3..4").exits(exit::OK).has_in_order(&[
-        "2 distinct · 2 of 14 faults tried",
-        "`app -> db: get`: only half-open",
-        "1 of 12 runs with planned faults · the rest takes about",
+        "2 distinct · 2 of 16 faults tried",
+        "`app -> db: get`: only closed",
+        "1 of 13 runs with planned faults · the rest takes about",
     ]);
 }
 
@@ -66,19 +66,19 @@ fn summary_lists_the_untried_faults() {
 fn any_hundred_seeds_try_each_fault_at_each_round_trip() {
     application(WORK)
         .run("sweep --seeds 1234..1334")
-        .has(exit::OK, &["14 of 14 faults tried", "complete: 12 runs"]);
+        .has(exit::OK, &["16 of 16 faults tried", "complete: 13 runs"]);
 }
 
 #[test]
 fn request_of_a_recovery_fails() {
     let script = format!("until ask hello; do sleep 1; done; ask recover || echo BUG; {WORK}");
-    application(&script).run("run --seed 13").has(exit::SAFETY, &["BUG"]);
+    application(&script).run("run --seed 15").has(exit::SAFETY, &["BUG"]);
 }
 
 #[test]
 fn service_restarts_while_its_dependency_is_down() {
     let project = application(&format!("ask hello || echo BUG; {WORK}"));
-    project.run("run --seed 15").has(exit::SAFETY, &["BUG"]);
+    project.run("run --seed 16").has(exit::SAFETY, &["BUG"]);
 }
 
 #[test]

@@ -25,13 +25,13 @@ fn endless_sweep_announces_a_failure_and_keeps_it_after_a_kill() {
 }
 
 #[test]
-fn first_failure_is_reported_once_before_the_search_goes_on() {
+fn failure_is_announced_at_once_and_reported_after_the_search() {
     let sweep = "sweep --seeds 0..6 --only-faults kill --jobs 1 --shrink-limit 0s --out target/out";
     let project = Project::new("early", FRAGILE);
     let Output { text, .. } = project.run(sweep);
     let (report, rest) = text.split_once("What led here").expect(&text);
     assert!(report.contains("FAIL  seed ") && !rest.contains("What led here"), "{text}");
-    assert!(rest.contains("FAIL  6 seeds") && text.contains("searching for other"), "{text}");
+    assert!(text.contains("found: seed ") && rest.contains("FAIL  6 seeds"), "{text}");
     assert!(project.read("target/out/junit.xml").contains("What led here"));
 }
 

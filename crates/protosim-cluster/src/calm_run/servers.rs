@@ -16,6 +16,8 @@ pub struct ServerLog {
     pub changes: Vec<FileChange>,
     /// In the order in which they appear.
     pub processes: Vec<Process>,
+    /// How many jobs have run through the module `protosim_job`, where faults can strike them.
+    pub jobs_started: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -61,6 +63,7 @@ impl ServerLog {
     }
 
     fn on_event(&mut self, node: NodeIndex, event: &Event) {
+        self.jobs_started += u64::from(matches!(event, Event::JobStarted(_)));
         let counts = &mut self.counts[node.index()];
         if let Event::CrashPoint(text) = event {
             counts.changes += 1;

@@ -18,6 +18,9 @@ impl Config {
         if kind == FaultKind::Http && !machine.is_mock {
             return false;
         }
+        if kind == FaultKind::Job && !self.load.workers().contains(node) {
+            return false;
+        }
         if kind == FaultKind::Upgrade && machine.upgrade.is_empty() {
             return false;
         }
@@ -76,6 +79,8 @@ impl Config {
             ("needs the application mix", "set `mix = \"application\"` in `[faults]`")
         } else if kind == FaultKind::Http && !self.servers().iter().any(|server| server.is_mock) {
             ("needs a mock", "add a machine with `mock`")
+        } else if kind == FaultKind::Job && self.load.workers().is_empty() {
+            ("needs workers", "use `[workload.jobs]`, with `worker` or `workers`")
         } else if kind == FaultKind::Idle && self.load.idle_requests.is_none() {
             (
                 "needs jobs as the only workload",

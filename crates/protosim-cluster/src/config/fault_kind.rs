@@ -47,6 +47,8 @@ pub enum FaultKind {
     Http,
     /// Hours or days pass between jobs, and idle connections are dropped silently.
     Idle,
+    /// A job that runs through `protosim_job` raises an error, hangs, or kills its process.
+    Job,
 }
 
 impl FaultKind {
@@ -54,7 +56,7 @@ impl FaultKind {
     pub const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
 
     /// All kinds.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Kill,
         Self::Terminate,
         Self::PowerLoss,
@@ -71,6 +73,7 @@ impl FaultKind {
         Self::Delay,
         Self::Http,
         Self::Idle,
+        Self::Job,
     ];
 
     /// Its name in configuration files and on the command line.
@@ -92,6 +95,7 @@ impl FaultKind {
             Self::Delay => "delay",
             Self::Http => "http",
             Self::Idle => "idle",
+            Self::Job => "job",
         }
     }
 
@@ -138,6 +142,7 @@ impl FaultKind {
             Fault::Outage { .. } => Self::Outage,
             Fault::SlowDns { .. } | Fault::FailDns { .. } | Fault::MoveName { .. } => Self::Dns,
             Fault::FailHttp { .. } => Self::Http,
+            Fault::FailJob { .. } => Self::Job,
             Fault::SkipTime { .. } | Fault::DropIdle { .. } => Self::Idle,
             Fault::Restart { .. }
             | Fault::Heal {}

@@ -27,7 +27,8 @@ pub enum HealthProperty {
 }
 
 impl HealthProperty {
-    pub(crate) const ALL: [Self; 6] = [
+    /// All of them.
+    pub const ALL: [Self; 6] = [
         Self::NoResourceLeak,
         Self::NoMemoryLeak,
         Self::NoDeadThread,

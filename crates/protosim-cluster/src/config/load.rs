@@ -24,6 +24,8 @@ pub struct Load {
     pub sizes: Vec<u32>,
     /// Set if requests cause work that goes on after their reply.
     pub background: Option<Background>,
+    /// A request that has only one effect, however often clients send it. Seeds repeat it.
+    pub idempotent_request: Option<String>,
     /// Set if seeds may let hours or days pass between requests.
     pub idle_requests: Option<IdleRequests>,
     /// Whether a client runs a program that sets its own pace, and whose length is unknown.
@@ -133,6 +135,12 @@ impl Load {
             request_timeout: timeout.times(10),
             ..Self::default()
         }
+    }
+
+    /// The servers that do work in the background.
+    #[must_use]
+    pub fn workers(&self) -> NodeSet {
+        self.background.map_or(NodeSet::EMPTY, |background| background.workers)
     }
 
     /// Whether any client gets its requests from the scenario.

@@ -29,7 +29,7 @@ pub struct MachineConfig {
     pub group: String,
     /// Its other host names.
     pub aliases: Vec<String>,
-    /// A port that clients without an image reach at `localhost`, as if Docker had published it.
+    /// A port that machines without an image reach at `localhost`, as if Docker had published it.
     pub published_port: Option<u16>,
     /// Whether it is a dependency that is not under test.
     pub is_trusted: bool,
@@ -69,8 +69,6 @@ pub struct MachineConfig {
     pub grace: Option<Span>,
     /// Whether new programs may start while the old ones use their grace period.
     pub overlaps: bool,
-    /// Whether its restarts, or its suite, may begin in the same way in many runs.
-    pub starts_warm: bool,
     /// The conditions that it meets when it is ready.
     pub ready: Readiness,
     /// The user's checks that run on it.
@@ -82,6 +80,8 @@ pub struct MachineConfig {
     /// Which exits of its programs are followed by another start. This takes precedence over the
     /// policy of its container, and has no limit.
     pub restart: Restart,
+    /// The init system whose delays and limits those restarts have, if the user has named one.
+    pub init_system: Option<InitSystem>,
     /// Whether a Rust panic is tolerated, as long as the program survives it.
     pub may_panic: bool,
     /// Whether the crash of a process is left to its parent, if it has one.
@@ -135,6 +135,15 @@ impl MachineConfig {
     pub const fn is_client(&self) -> bool {
         self.workload.is_some()
     }
+}
+
+/// A supervisor that gives up on a program that keeps failing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InitSystem {
+    /// systemd with `Restart=on-failure`, and otherwise its defaults.
+    Systemd,
+    /// supervisord with its defaults.
+    Supervisord,
 }
 
 /// A command with its environment.

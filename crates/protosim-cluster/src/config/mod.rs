@@ -44,7 +44,9 @@ pub use self::faults::{FaultMix, Faults, Hostility};
 pub use self::focus::patterns;
 pub use self::health::HealthProperty;
 pub use self::load::{Background, IdleRequests, Load, RaceSettings, Reordering};
-pub use self::machine::{Check, HISTORY_FILE, Holds, MachineConfig, Program, Readiness, address};
+pub use self::machine::{
+    Check, HISTORY_FILE, Holds, InitSystem, MachineConfig, Program, Readiness, address,
+};
 pub use self::secrets::Secrets;
 use crate::suite::TestProfile;
 pub use protosim_containers::compose::Restart;

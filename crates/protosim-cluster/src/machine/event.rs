@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::process::{self, identity_of_text};
 use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::faults::JobFailure;
 use protosim_engine::faults::plan::{CRASH_POINT, REACHED, REPLY, REPORTED, REQUEST};
 use protosim_engine::run::{ClientEvent, Description, Finding, FindingKind, Relevance};
 
@@ -23,6 +24,9 @@ pub const UNSYNCED: &str = "Unsynced";
 
 /// The kind of [`Event::WorkArrived`].
 pub const WORK_ARRIVED: &str = "WorkArrived";
+
+/// The kind of [`Event::JobStarted`].
+pub const JOB_STARTED: &str = "JobStarted";
 
 /// The kind of [`Event::Damaged`].
 pub const DAMAGED: &str = "Damaged";
@@ -55,6 +59,7 @@ pub(crate) const KINDS: &[&str] = &[
     REQUEST,
     REPLY,
     DAMAGED,
+    JOB_STARTED,
 ];
 
 /// What a machine reports about itself.
@@ -110,6 +115,10 @@ pub enum Event {
     },
     /// A packet about this piece of background work has reached the server.
     WorkArrived(String),
+    /// A worker has begun to run the job with this ID, through the module `protosim_job`.
+    JobStarted(String),
+    /// A `fail-job` fault has struck the job with this ID.
+    JobFailed(String, JobFailure),
     /// A mock has read a request, and has not acted on it yet.
     HttpRequest(HttpRequest),
     /// An agent reports something to the observer of its workload.
@@ -237,6 +246,8 @@ impl Event {
             Self::Request { text, .. } => format!("begins `{text}`"),
             Self::Reply { text, .. } => format!("answers `{text}`"),
             Self::WorkArrived(work) => format!("hears of {work}"),
+            Self::JobStarted(job) => format!("starts job {job}"),
+            Self::JobFailed(job, how) => format!("has job {job}, which {}", how.text()),
             Self::HttpRequest(request) => format!("reads {:.REQUEST_CHARS$}", request.text),
             Self::Unsynced(path) => format!("replies before {path} is synced"),
             Self::Lost(loss) => format!("finds that {}", loss.phrase),
@@ -273,6 +284,7 @@ impl Event {
             | Self::Lost(_)
             | Self::Damaged(_)
             | Self::Noted(_)
+            | Self::JobFailed(..)
             | Self::Violated(_) => Relevance::Turn,
             Self::Shown(..)
             | Self::Unsynced(_)
@@ -288,6 +300,7 @@ impl Event {
             | Self::CrashPoint(_)
             | Self::Renamed
             | Self::WorkArrived(_)
+            | Self::JobStarted(_)
             | Self::HttpRequest(_)
             | Self::Reported { .. }
             | Self::Commanded
@@ -315,6 +328,7 @@ impl process::Event for Event {
             | Self::Shown(..)
             | Self::Lost(_)
             | Self::Noted(_)
+            | Self::JobFailed(..)
             | Self::Mark { .. }
             | Self::Violated(_)
             | Self::Aborted(_) => 8,
@@ -329,6 +343,7 @@ impl process::Event for Event {
             Self::Request { .. } => 17,
             Self::Reply { .. } => 18,
             Self::Damaged(_) => 19,
+            Self::JobStarted(_) => 20,
         };
         (kind, identity_of_text(&self.text()))
     }

@@ -26,7 +26,7 @@ pub use self::agent::{Agent, ClientSettings, Counters, Machine, Work};
 pub(crate) use self::assertions::is_assertion_mark;
 pub(crate) use self::event::KINDS as EVENT_KINDS;
 pub use self::event::{
-    DAMAGED, Event, HTTP_REQUEST, HttpRequest, UNSYNCED, Violation, WORK_ARRIVED,
+    DAMAGED, Event, HTTP_REQUEST, HttpRequest, JOB_STARTED, UNSYNCED, Violation, WORK_ARRIVED,
 };
 pub(crate) use self::node::RunContext;
 pub use self::node::{Blueprint, Execution, Message, Node, NodeCommand};

@@ -52,6 +52,12 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
         if own.is_client() {
             // A client without an image stands for the host of the containers.
             config.forwards.extend(published_ports(cluster, Ipv4Addr::UNSPECIFIED));
+        } else if own.published_port.is_none() {
+            // The default settings of an application expect its services on `localhost`.
+            let is_free = |forward: &Forward| !own.ready.ports.contains(&forward.from.port());
+            config
+                .forwards
+                .extend(service_ports(cluster, Ipv4Addr::LOCALHOST).into_iter().filter(is_free));
         }
     }
     if let Some(host) = own.agent_host {
@@ -60,18 +66,26 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
     config
 }
 
-/// Makes all published ports available at the address `host`.
-fn published_ports(cluster: &Config, host: Ipv4Addr) -> Vec<Forward> {
+/// Makes the ports of the known services available at the address `host`.
+fn service_ports(cluster: &Config, host: Ipv4Addr) -> Vec<Forward> {
     let mut forwards = Vec::new();
     for (position, server) in (0..).zip(cluster.servers()) {
-        if server.endpoints().first().is_some_and(|endpoint| endpoint.is_internal) {
-            continue;
-        }
         forwards.extend(server.published_port.map(|port| Forward {
             from: SocketAddrV4::new(host, port),
             to: SocketAddrV4::new(address(position), port),
             is_udp: false,
         }));
+    }
+    forwards
+}
+
+/// Makes all published ports available at the address `host`.
+fn published_ports(cluster: &Config, host: Ipv4Addr) -> Vec<Forward> {
+    let mut forwards = service_ports(cluster, host);
+    for (position, server) in (0..).zip(cluster.servers()) {
+        if server.endpoints().first().is_some_and(|endpoint| endpoint.is_internal) {
+            continue;
+        }
         for port in server.container.iter().flat_map(|container| &container.ports) {
             forwards.extend(port.published.map(|published| Forward {
                 from: SocketAddrV4::new(host, published),

@@ -6,6 +6,7 @@
 //!
 //! `protosim-traffic` finds and names the exchanges, and `tracker` counts them.
 
+mod provocation;
 mod tracker;
 
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
@@ -13,6 +14,7 @@ use protosim_engine::faults::plan::{REPLY, REQUEST};
 use protosim_engine::faults::{Selector, Step, Trigger};
 use serde::{Deserialize, Serialize};
 
+pub use self::provocation::Provocation;
 pub(crate) use self::tracker::RoundTripTracker;
 use crate::config::{Config, FaultMix};
 
@@ -32,6 +34,8 @@ pub struct RoundTrips {
     pub at_startup: Vec<RoundTrip>,
     /// Those of a short run.
     pub under_load: Vec<RoundTrip>,
+    /// The further ones of a run with a first fault. Only background jobs have any.
+    pub provoked: Vec<(Provocation, RoundTrip)>,
 }
 
 /// What is known about all requests with one name.

@@ -23,6 +23,7 @@ use super::seek::{self, Checkpoints};
 use crate::accounts::Accounts;
 use crate::cluster::Cluster;
 use crate::config::{Config, MachineConfig};
+use crate::hidden_files;
 use crate::machine::{Blueprint, ClientSettings, Goal, Machine, Node, NodeCommand, RunContext};
 use crate::property_names::BECOMES_READY;
 use crate::round_trips::RoundTripTracker;
@@ -218,12 +219,17 @@ fn simulate(
     *tap = world.monitor_mut().record.observers.tap.take();
     let is_reproducible = world.monitor().run_context.is_reproducible();
     let booted = Booted::of(world);
-    if let Err(verdict) = result {
+    if let Err(mut verdict) = result {
+        let hidden = hidden_files::of(booted.nodes.iter());
+        // A test command sees the whole host, and has no key `visible`.
+        if let (Verdict::Fail(finding), None) = (&mut verdict, &cluster.config.command) {
+            finding.message.extend(hidden_files::hint(&hidden));
+        }
         // Otherwise the boot starts again, with the same tap.
         if is_reproducible && let Some(tap) = tap.take() {
             tap.finish(booted.nodes.into_iter().map(|node| node.machine).collect());
         }
-        return Booted { notes: booted.notes.of_failed_boot(), ..Booted::failed(verdict) };
+        return Booted { notes: booted.notes.of_failed_boot(hidden), ..Booted::failed(verdict) };
     }
     if let Some(tap) = tap {
         tap.end_boot(booted.age);

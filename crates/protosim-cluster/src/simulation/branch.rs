@@ -23,6 +23,9 @@ impl Simulation {
     #[must_use]
     pub fn branch(&mut self) -> Branch {
         let mut fork = self.fork_for(Purpose::Audit);
+        // What the run has gone on after is no violation of the branch.
+        let monitor = fork.world.monitor_mut();
+        monitor.record.findings.retain(|found| !monitor.run_context.goes_on_after(found.property));
         fork.drive(|run| run.leave_scenario(EVENTS_MAX));
         Branch(fork)
     }

@@ -10,7 +10,7 @@ use super::snapshot::Snapshot;
 use crate::calm_run::{CalmRun, PacketLog, ServerLog};
 use crate::config::Load;
 use crate::experiment::{Experiments, Lab};
-use crate::round_trips::{RoundTrip, RoundTripTracker, TIMER_PERIOD_MAX};
+use crate::round_trips::{Provocation, RoundTrip, RoundTripTracker, RoundTrips, TIMER_PERIOD_MAX};
 use crate::scenario::Scenario;
 
 impl Snapshot {
@@ -54,6 +54,9 @@ impl Snapshot {
             if !run.has_ended() {
                 calm.restartable = run.test_restarts();
             }
+            if !run.has_ended() && self.cluster.config.load.background.is_some() {
+                self.provoke(&mut calm);
+            }
             let mut workloads = self.cluster.workloads.iter();
             calm.tests = workloads.find_map(|each| each.tests(&run.world)).unwrap_or_default();
             calm.experiments = lab.as_ref().map(|lab| lab.plan()).unwrap_or_default();
@@ -67,6 +70,28 @@ impl Snapshot {
         (calm, lab)
     }
 
+    /// Adds the round trips that each provocation shows for the first time.
+    fn provoke(&mut self, calm: &mut CalmRun) {
+        for provocation in Provocation::ALL {
+            let steps = provocation.steps(&self.cluster.config, Time::ZERO);
+            let lacks_module =
+                provocation == Provocation::JobError && calm.servers.jobs_started == 0;
+            if steps.is_empty() || lacks_module {
+                continue;
+            }
+            let mut scenario = self.cluster.calm_scenario();
+            scenario.steps.extend(steps.into_iter().map(|step| step.map(Action::Fault)));
+            scenario.duration = provocation.aftermath();
+            let RoundTrips { under_load, provoked, .. } = &mut calm.round_trips;
+            for round_trip in self.round_trips_of(scenario) {
+                let mut known = under_load.iter().chain(provoked.iter().map(|(_, other)| other));
+                if known.all(|other| other.name != round_trip.name) {
+                    provoked.push((provocation, round_trip));
+                }
+            }
+        }
+    }
+
     /// Records the round trips of a run without requests, in which each timer fires at least once.
     pub(crate) fn idle_round_trips(mut self) -> Vec<RoundTrip> {
         let mut scenario = self.cluster.calm_scenario();
@@ -74,6 +99,11 @@ impl Snapshot {
             workload.requests = 0;
         }
         scenario.duration = TIMER_PERIOD_MAX;
+        self.round_trips_of(scenario)
+    }
+
+    /// The round trips in the whole `duration` of a scenario.
+    fn round_trips_of(&mut self, mut scenario: Scenario) -> Vec<RoundTrip> {
         let end = fill_fault_phase(&mut scenario);
         let mut run = self.start_calm(&scenario);
         if run.has_booted() {

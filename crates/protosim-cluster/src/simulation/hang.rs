@@ -7,7 +7,7 @@ use protosim_engine::run::Finding;
 use protosim_hangs::{Certainty, Subject};
 
 use super::monitor::World;
-use crate::property_names::BECOMES_READY;
+use crate::property_names::{BECOMES_READY, REQUESTS_ANSWERED};
 
 /// A wait is suspicious once it has taken this share of the time that the test allows for progress.
 const LONG_WAIT_PERCENT: u64 = 25;
@@ -19,12 +19,22 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
     let long_wait =
         config.recovery_timeout().min(config.drain_timeout()).percent(LONG_WAIT_PERCENT);
     let is_about_startup = finding.property == BECOMES_READY;
+    // Once a job is accepted, its client has nothing more to do with it.
+    let is_about_workers =
+        config.load.background.is_some() && finding.property != REQUESTS_ANSWERED;
+    let servers = config.names.servers;
 
     let mut subjects = Vec::new();
     for (position, node) in (0..).zip(world.processes_mut()) {
         let Some(node) = node else { continue };
         let machine = &mut node.machine;
         let supervisor = &machine.supervisor;
+        // A hang elsewhere must not hide why a machine fails to start.
+        let is_suspect = if is_about_startup {
+            !supervisor.is_ready()
+        } else {
+            !is_about_workers || position < servers
+        };
         subjects.push(Subject {
             name: &supervisor.config.name,
             group: &supervisor.config.group,
@@ -34,8 +44,7 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
                 .borrow()
                 .bridges
                 .known_addresses(NodeIndex::new(position)),
-            // A hang elsewhere must not hide why a machine fails to start.
-            is_suspect: !is_about_startup || !supervisor.is_ready(),
+            is_suspect,
             expectations: supervisor.expectations(),
             clock_offset: i128::from(machine.uptime) - i128::from(machine.now),
             kernel: &mut machine.kernel,

@@ -2,7 +2,7 @@
 //!
 //! The monitor builds the history, collects findings and coverage marks, and checks invariants on
 //! the facts that servers publish. It passes what it sees on to the run's observers as
-//! [`RunEvent`]s, and stops the world at the first violation.
+//! [`RunEvent`]s, and stops the world at the first violation that the run cannot go on after.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -54,12 +54,14 @@ pub(crate) struct Notes {
     pub(super) transcript: Transcript,
     /// The process whose crash has ended the run.
     pub(super) core: Option<Core>,
+    /// The host's files that a failed boot has missed. Such a boot leaves no machines to ask.
+    pub(super) hidden_files: Vec<String>,
 }
 
 impl Notes {
     /// What a failed boot leaves: its core, and the marks that say what was not simulated.
-    pub(super) fn of_failed_boot(self) -> Self {
-        Self { marks: self.marks, core: self.core, ..Self::default() }
+    pub(super) fn of_failed_boot(self, hidden_files: Vec<String>) -> Self {
+        Self { marks: self.marks, core: self.core, hidden_files, ..Self::default() }
     }
 
     /// Keeps what a final check has added in its fork: the SDK assertions that it has declared or
@@ -361,7 +363,7 @@ impl run::Monitor<Programs> for Monitor {
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
         use FaultKind::{
-            BitRot, Clock, Disk, Dns, Http, Idle, Kill, Outage, Packets, Partition, Pause,
+            BitRot, Clock, Disk, Dns, Http, Idle, Job, Kill, Outage, Packets, Partition, Pause,
             PowerLoss, Stall, Terminate, Upgrade,
         };
         self.notify(now, &RunEvent::FaultBegins { fault, nodes, id });
@@ -376,7 +378,8 @@ impl run::Monitor<Programs> for Monitor {
             Some(Pause | Stall | Clock | Disk | Idle) => {
                 outages.delayed = outages.delayed.or(Some(now));
             }
-            Some(Partition | Packets | BitRot | Outage | Dns | Http | FaultKind::Delay) | None => {}
+            Some(Partition | Packets | BitRot | Outage | Dns | Http | Job | FaultKind::Delay)
+            | None => {}
         }
     }
 
@@ -460,6 +463,7 @@ impl engine::Observer<Node> for Monitor {
             | Event::Request { .. }
             | Event::Reply { .. }
             | Event::WorkArrived(_)
+            | Event::JobStarted(_)
             | Event::HttpRequest(_)
             | Event::Unsynced(_) => return,
             Event::Invoked { .. } | Event::Returned(_) => self.on_client_event(now, node, event),
@@ -491,7 +495,11 @@ impl engine::Observer<Node> for Monitor {
             Event::Lost(loss) => self.record_loss(now, node, &loss.paths, &event.text()),
             Event::Damaged(text) => self.notes.transcript.push(now, node, text, LineKind::Damage),
             Event::Ready => self.record.starting.remove(node),
-            Event::Started(_) | Event::Commanded | Event::Noted(_) | Event::Reported { .. } => {}
+            Event::Started(_)
+            | Event::Commanded
+            | Event::Noted(_)
+            | Event::JobFailed(..)
+            | Event::Reported { .. } => {}
         }
         self.record.changed = now;
     }
@@ -544,6 +552,7 @@ impl engine::Observer<Node> for Monitor {
         // Whoever looks at an aborted world expects all machines, which join it one by one.
         let has_all_machines = self.record.processes >= self.run_context.nodes.into();
         let is_aborted = self.record.aborted.is_some() && has_all_machines;
-        !self.record.findings.is_empty() && !self.is_executing || is_aborted
+        let is_final = |finding: &Finding| !self.run_context.goes_on_after(finding.property);
+        self.record.findings.iter().any(is_final) && !self.is_executing || is_aborted
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::clock::EPOCH;
-use protosim_engine::engine::{Mutation, Span, Time, World};
+use protosim_engine::engine::{Mutation, Setup, Span, Time, World};
 use protosim_engine::faults::{Fault, Skipped, TriggerContext};
 use protosim_engine::run::{
     self, Controls, Driver, Ended, Finding, Progress, Purpose, RunObserver, Verdict, Watch, Watched,
@@ -28,6 +28,7 @@ use super::{held, observer_set};
 use crate::accounts::Accounts;
 use crate::circumstance::{clock_offset, uptime_offset};
 use crate::cluster::Cluster;
+use crate::hidden_files;
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
 use crate::round_trips::awaited_by;
@@ -131,11 +132,7 @@ impl Simulation {
         Observers { mut watch, tap }: Observers,
     ) -> Self {
         let accounts = booted.accounts(host);
-        let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
-        // The verdict looks at each machine, so each gets the event that creates it.
-        setup.events_max = setup.events_max.max(setup.nodes.into());
-        // The machines implement all other mutations themselves.
-        setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
+        let setup = world_setup(scenario, controls);
         let failpoints: BTreeSet<_> =
             scenario.steps.iter().flat_map(scenario::failpoints).collect();
         let has_round_trips = scenario.steps.iter().any(|step| awaited_by(step).is_some());
@@ -160,6 +157,8 @@ impl Simulation {
             mutation: controls.mutation,
             wait_max: controls.wait_max,
             may_reuse: controls.may_reuse,
+            looks_deeper: cluster.config.load.background.is_some(),
+            sole_property: controls.sole_property,
             ..RunContext::new(host, &accounts, &cluster.config)
         });
         if let Some(node) = nodes.first() {
@@ -220,6 +219,12 @@ impl Simulation {
     #[must_use]
     pub const fn now(&self) -> Time {
         self.world.now()
+    }
+
+    /// The scenario that it runs.
+    #[must_use]
+    pub fn scenario(&self) -> &Scenario {
+        &self.scenario
     }
 
     /// The machines and the network as they are now.
@@ -293,6 +298,16 @@ impl Simulation {
                 Ok(Pause::Done) => self.ended = Some(Ok(())),
                 Err(ended) => self.ended = Some(Err(ended)),
             }
+        }
+    }
+
+    /// The paths that the programs have not found so far, although the host has them.
+    #[must_use]
+    pub fn hidden_files(&self) -> Vec<String> {
+        if self.has_booted() {
+            hidden_files::of(self.world.nodes().filter_map(|node| self.world.process(node)))
+        } else {
+            self.world.monitor().notes.hidden_files.clone()
         }
     }
 
@@ -385,6 +400,16 @@ impl Simulation {
     }
 }
 
+/// The settings of the engine for a run of programs.
+fn world_setup(scenario: &Scenario, controls: &Controls) -> Setup {
+    let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
+    // The verdict looks at each machine, so each gets the event that creates it.
+    setup.events_max = setup.events_max.max(setup.nodes.into());
+    // The machines implement all other mutations themselves.
+    setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
+    setup
+}
+
 /// A copy of a world without its listeners, in which `change` has been applied to one `machine`.
 pub(super) fn fork_world(
     world: &mut Watched<Programs>,
@@ -437,6 +462,7 @@ fn prepare(
     let Controls { mutation, sole_property, wait_max, .. } = *controls;
     // Services often exit during a boot, until their dependencies are up.
     node.machine.supervisor.excused_exits.clear();
+    node.machine.supervisor.looks_deeper = node.run_context.looks_deeper;
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
     kernel.reset_silence();

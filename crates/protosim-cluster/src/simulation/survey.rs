@@ -119,7 +119,7 @@ fn run(
         if seed == 0 {
             activations = activations_in(&run.world, config);
             clock_readings = clock_readings_in(&run.world);
-            timeouts.extend(censuses(&run.world).flat_map(|census| census.timeouts.values()));
+            timeouts.extend(censuses(&run.world).flat_map(|census| census.timeouts.lengths()));
             // A run that was cut short might have started it later.
             has_python = !run.has_ended() || censuses(&run.world).any(|census| census.has_python);
             // Other requests could start threads.

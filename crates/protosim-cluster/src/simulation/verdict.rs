@@ -22,6 +22,7 @@ use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
 use super::{caveats, effects, hang, held, interleaving, late, messages, transcript};
+use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::machine::Counters;
 use crate::property_names::{RECOVERS_IN_TIME, SANITIZER};
@@ -90,6 +91,9 @@ impl Simulation {
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
         outcome.programs = Some(Box::new(ProgramDetails {
+            fails_for_all_seeds: !extent.has_booted
+                && has_one_boot(&cluster)
+                && outcome.finding().is_some(),
             boot: monitor.run_context.age,
             search: scenario.cluster.search_name().to_owned(),
             found_by: monitor.meter.credit(&outcome, &judgement.findings),
@@ -164,6 +168,11 @@ impl Simulation {
         combined.reservations.merge(&caveats::reservations(&self.world));
         combined
     }
+}
+
+/// Whether all seeds start from the same boot. That of a test command depends on its test and date.
+fn has_one_boot(cluster: &Cluster) -> bool {
+    cluster.config.command.is_none() && cluster.choices().next().is_none()
 }
 
 /// Moves the results of a suite's tests out of the `judgement`, and adds the conditions of the run.

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::http::HttpFailure;
+use super::job::JobFailure;
 use super::selector::Selector;
 use crate::engine::{Corruption, CorruptionTarget, RateChange, Span};
 
@@ -377,6 +378,14 @@ pub enum Fault {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         status: Option<u16>,
     },
+    /// One job on a worker raises an error, hangs until the fault ends, or kills its process. The job
+    /// must run through the module `protosim_job`.
+    FailJob {
+        /// The worker.
+        node: Selector,
+        /// What the job does.
+        how: JobFailure,
+    },
     /// The wall clocks and the monotonic clocks of all machines advance together. For the next
     /// minute, programs may log errors or exit, because they have missed their heartbeats. Instant.
     SkipTime {
@@ -470,6 +479,7 @@ macro_rules! selectors {
             | Fault::FailDns { node, .. }
             | Fault::MoveName { to: node, .. }
             | Fault::FailHttp { node, .. }
+            | Fault::FailJob { node, .. }
             | Fault::DropIdle { node, .. }
             | Fault::RestoreDisk { node } => vec![node],
             Fault::Partition { sides } => sides.$iter().flatten().collect(),
@@ -517,7 +527,7 @@ impl Fault {
     }
 
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 48] = [
+    pub const NAMES: [&'static str; 49] = [
         "crash",
         "restart",
         "power-loss",
@@ -566,6 +576,7 @@ impl Fault {
         "skip-time",
         "drop-idle",
         "kill-process",
+        "fail-job",
     ];
 
     /// The index of the kind of fault in [`Self::NAMES`].
@@ -620,6 +631,7 @@ impl Fault {
             Self::SkipTime { .. } => 45,
             Self::DropIdle { .. } => 46,
             Self::KillProcess { .. } => 47,
+            Self::FailJob { .. } => 48,
         }
     }
 
@@ -678,6 +690,7 @@ impl Fault {
             | Self::FailDns { .. }
             | Self::MoveName { .. }
             | Self::FailHttp { .. }
+            | Self::FailJob { .. }
             | Self::SkipTime { .. }
             | Self::DropIdle { .. }
             | Self::Rot { .. }
@@ -712,6 +725,7 @@ impl Fault {
                 | Self::FailDns { .. }
                 | Self::MoveName { .. }
                 | Self::FailHttp { .. }
+                | Self::FailJob { .. }
                 | Self::SkipTime { .. }
                 | Self::DropIdle { .. }
         )
@@ -763,6 +777,7 @@ impl Fault {
             | Self::FailDns { .. }
             | Self::MoveName { .. }
             | Self::FailHttp { .. }
+            | Self::FailJob { .. }
             | Self::SkipTime { .. }
             | Self::DropIdle { .. }
             | Self::FailFlush { .. }

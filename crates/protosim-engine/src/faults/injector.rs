@@ -364,6 +364,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::FailDns { .. }
             | Fault::MoveName { .. }
             | Fault::FailHttp { .. }
+            | Fault::FailJob { .. }
             | Fault::SkipTime { .. }
             | Fault::DropIdle { .. }
             | Fault::Sleep { .. } => unreachable!("the caller passes only disk faults"),
@@ -504,7 +505,8 @@ impl Injector {
             }
             Fault::SlowDns { node, .. }
             | Fault::FailDns { node, .. }
-            | Fault::FailHttp { node, .. } => {
+            | Fault::FailHttp { node, .. }
+            | Fault::FailJob { node, .. } => {
                 Started::lasting(Undo::External, injection.select(node)?)
             }
             Fault::SkipTime { .. } => {

@@ -11,6 +11,7 @@
 pub mod fault;
 mod http;
 pub mod injector;
+mod job;
 pub mod plan;
 mod random_key;
 pub mod scheduler;
@@ -20,6 +21,7 @@ pub mod swarm;
 pub use fault::{DnsFailure, Fault};
 pub use http::HttpFailure;
 pub use injector::{FaultId, Injector, Limits, Skipped};
+pub use job::JobFailure;
 pub use plan::{Gate, Plan, PlanError, Settled, Step, StepDuration, Trigger, WorldEventName};
 pub use scheduler::{Scheduler, SchedulerEvent, SettleWait};
 pub use selector::{Resolver, Selector, TriggerContext};

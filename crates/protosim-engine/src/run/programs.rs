@@ -15,6 +15,8 @@ use crate::engine::{NodeIndex, Span, Time};
 /// The details of a run of real programs.
 #[derive(Clone, Debug)]
 pub struct ProgramDetails {
+    /// Whether the boot that all seeds share has failed, so that no other seed can get further.
+    pub fails_for_all_seeds: bool,
     /// The wall time at which the boot has begun.
     pub booted_at: Option<crate::engine::WallTime>,
     /// How long the machines had been running at time zero. Their wall clocks include this time.

@@ -16,6 +16,7 @@ use super::directory::Directory;
 use super::extension::Extension;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
+use super::report_budget::ReportBudget;
 use super::shrinking::{Shrinking, limit_trials};
 use super::{ADVANCED, CliError, Output, deadline, github, junit, print_diagnostic};
 use crate::report::additions::Fields;
@@ -26,7 +27,9 @@ use crate::report::json::{FindingRecord, MessageRecord, SweepRecord};
 use crate::report::summary::{Failure, Known, Summary, Unmet};
 use crate::report::text::{self, SweepContext};
 use crate::scenario::file;
-use crate::search::artefacts::{self, FAILURES, PROGRAM, REPORT, SCENARIO, SHRUNK, SUMMARY};
+use crate::search::artefacts::{
+    self, FAILURES, PROGRAM, README, REPORT, SCENARIO, SHRUNK, SUMMARY,
+};
 use crate::search::clock::Stopwatch;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::Results;
@@ -48,8 +51,8 @@ pub struct ConclusionArgs {
     /// Add all failures to the file of `--known`, so that only later ones fail the command.
     #[arg(long, requires = "known", help_heading = ADVANCED)]
     pub update_known: bool,
-    /// The time limit for shrinking and explaining each new failure; 0s turns shrinking off.
-    /// Defaults to 300s, or to 0s with `--partition`, where `merge` does the shrinking.
+    /// The time after the search for shrinking and explaining all new failures; 0s turns shrinking off.
+    /// Defaults to half of a sweep's `--duration`, from 15s to 300s, or else to 300s. With `--partition`, `merge` shrinks instead.
     #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
     pub shrink_limit: Option<Span>,
     /// The output format.
@@ -91,6 +94,8 @@ pub struct Conclusion<'a> {
     pub(super) is_slice: bool,
     /// The number of threads for shrinking.
     pub(super) jobs: usize,
+    /// The time for the reports of [`Self::report_in_turn`].
+    pub(super) budget: ReportBudget,
 }
 
 /// A group of signatures that probably have one cause.
@@ -101,7 +106,7 @@ pub struct Entry<'a> {
     /// The record of the group.
     pub record: FindingRecord,
     /// The failure that a report would show. `None` if the group is excused or has its report, or
-    /// if each of its runs is reported under another finding.
+    /// if it is only a consequence of another finding.
     pub unreported: Option<&'a Failure>,
 }
 
@@ -178,7 +183,9 @@ impl Conclusion<'_> {
             if system.has_costly_runs() && directory.path.join(&shrunk).exists() {
                 return shrunk;
             }
-            format!("{name}/{REPORT}")
+            // The time after the search may not have sufficed for the page.
+            let page = format!("{name}/{REPORT}");
+            if directory.path.join(&page).exists() { page } else { format!("{name}/{README}") }
         };
         directory.write(REPORT, &html::sweep(system, &summary, &context, &flags, &link));
         let findings = self.extension.junit_tests(&summary, &found);
@@ -228,20 +235,39 @@ impl Conclusion<'_> {
         context: &SweepContext,
         earlier: Vec<FindingRecord>,
     ) -> Result<Vec<FindingRecord>, CliError> {
-        let mut reports = earlier.len();
+        let room = REPORTS_MAX.saturating_sub(earlier.len());
+        let entries = self.entries(summary, context, earlier);
+        let mut due = entries.iter().flat_map(|entry| entry.unreported).take(room).count();
         let mut records = Vec::new();
-        for mut entry in self.entries(summary, context, earlier) {
-            if reports < REPORTS_MAX
-                && let Some(failure) = entry.unreported
-            {
-                reports += 1;
-                self.announce(failure);
-                let text = self.report(failure, DEFAULT_SHRINK_LIMIT, "", &mut entry.record);
+        for mut entry in entries {
+            if let Some(failure) = entry.unreported.filter(|_| due > 0) {
+                let text = self.report_in_turn(failure, due, "", &mut entry.record);
                 self.args.output.print_text(&format!("{text}\n"))?;
+                due -= 1;
             }
             records.push(entry.record);
         }
         Ok(records)
+    }
+
+    /// As [`Self::report`], for the first of the failures that are `due`. They share the time of
+    /// `--shrink-limit`. When that is over, a report has only what the search has stored.
+    pub fn report_in_turn(
+        &self,
+        failure: &Failure,
+        due: usize,
+        note: &str,
+        record: &mut FindingRecord,
+    ) -> String {
+        let Self { system, budget, .. } = *self;
+        let is_over = &|| system.has_costly_runs() && budget.has_used(100);
+        if !is_over() {
+            self.announce(failure);
+        }
+        let is_left_to_merge = self.is_slice && self.args.shrink_limit.is_none();
+        let limit = if is_left_to_merge { Span::ZERO } else { budget.shrink_limit(due as u64) };
+        let report = || self.report_with_limit(failure, limit, note, record);
+        deadline::enforce(&system.cancellation, Runs::All, is_over, report)
     }
 
     /// The groups of signatures, the most frequent first and the persistent ones last. The
@@ -276,7 +302,12 @@ impl Conclusion<'_> {
                     earlier.swap_remove(index);
                 record = FindingRecord { message, explained, report, run, ..record };
             } else if !context.excuses(main) {
-                unreported = summary.failures[&main].iter().find(is_first_new);
+                let failures = &summary.failures[&main];
+                // Programs go on after a failure, so a later one in the same run may be another bug.
+                let is_own_bug =
+                    self.system.has_costly_runs() && self.system.tested_command.is_none();
+                let later = failures.first().filter(|_| is_own_bug && !is_persistent(main));
+                unreported = failures.iter().find(is_first_new).or(later);
             }
             entries.push(Entry { signature: main, record, unreported });
         }
@@ -317,9 +348,22 @@ impl Conclusion<'_> {
         note: &str,
         record: &mut FindingRecord,
     ) -> String {
-        let _meter = ThreadMeter::start(self.system, Purpose::Explain);
         let default_limit = if self.is_slice { Span::ZERO } else { default_limit };
-        let mut report = self.explain_in_time(failure, default_limit);
+        let limit = self.args.shrink_limit.unwrap_or(default_limit);
+        self.report_with_limit(failure, limit, note, record)
+    }
+
+    fn report_with_limit(
+        &self,
+        failure: &Failure,
+        limit: Span,
+        note: &str,
+        record: &mut FindingRecord,
+    ) -> String {
+        let _meter = ThreadMeter::start(self.system, Purpose::Explain);
+        // Zero turns off only the shrinking.
+        let enforced = if limit.is_zero() { DEFAULT_SHRINK_LIMIT } else { limit };
+        let mut report = limit_trials(self.system, enforced, || self.explain(failure, limit));
         report.note += note;
         let text = report.text(0, Palette::Ansi);
 
@@ -367,13 +411,6 @@ impl Conclusion<'_> {
         }
     }
 
-    fn explain_in_time(&self, failure: &Failure, default_limit: Span) -> Report<'_> {
-        let limit = self.args.shrink_limit.unwrap_or(default_limit);
-        // Zero turns off only the shrinking.
-        let enforced = if limit.is_zero() { DEFAULT_SHRINK_LIMIT } else { limit };
-        limit_trials(self.system, enforced, || self.explain(failure, limit))
-    }
-
     /// The report of a failure. Shrinks it, unless the directory has a shrunk scenario of its
     /// signature.
     fn explain(&self, failure: &Failure, limit: Span) -> Report<'_> {
@@ -406,7 +443,8 @@ impl Conclusion<'_> {
                 report.mention_page(&out.with_extension("html"));
                 return report;
             }
-            if system.host_changes().stop_reason().is_none() && !is_interrupted() {
+            let is_stopped = is_interrupted() || system.cancellation.covers(Runs::All);
+            if system.host_changes().stop_reason().is_none() && !is_stopped {
                 // The best scenario does not fail reliably, so `replay` must not prefer it.
                 std::fs::remove_file(out).ok();
             }

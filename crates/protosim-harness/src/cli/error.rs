@@ -2,17 +2,42 @@
 //!
 //! A failing run is not an error: its command succeeds, and returns the exit code of the verdict.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, io};
 
 use protosim_engine::run::{FindingKind, Verdict};
+use schemars::JsonSchema;
+use serde::Serialize;
 
-use super::print_diagnostic;
+use super::{print, print_diagnostic};
+use crate::report::json::FORMAT;
 use crate::report::text::HOST_CHANGED_HINT;
 use crate::scenario::file::FileError;
 use crate::search::shards::ResultsError;
 
 const INTERNAL_EXIT_CODE: u8 = 1;
 const USAGE_EXIT_CODE: u8 = 2;
+
+/// Whether the command line has `--format json`. Errors arise long before and after its parsing.
+static PRINTS_RECORDS: AtomicBool = AtomicBool::new(false);
+
+/// Makes each later error a record on stdout too.
+pub(super) fn print_as_records() {
+    PRINTS_RECORDS.store(true, Ordering::Relaxed);
+}
+
+/// An error that has ended a command before its verdict.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct ErrorRecord<'a> {
+    format: u32,
+    #[schemars(extend("const" = "error"))]
+    kind: &'static str,
+    exit_code: u8,
+    /// The problem. One in a file begins with `PATH:LINE:COLUMN: `.
+    message: &'a str,
+    /// The remedy, if one is known.
+    hint: Option<&'a str>,
+}
 
 /// An error with its exit code, and perhaps a remedy.
 #[derive(Debug)]
@@ -52,6 +77,21 @@ impl CliError {
     /// Prints the error. Returns its exit code.
     pub fn report(&self) -> u8 {
         print_diagnostic(&format!("error: {self}"));
+        if PRINTS_RECORDS.load(Ordering::Relaxed) {
+            let text = self.to_string();
+            let (message, hint) = match text.split_once("\nhint: ") {
+                Some((message, hint)) => (message, Some(hint)),
+                None => (text.as_str(), None),
+            };
+            let record = ErrorRecord {
+                format: FORMAT,
+                kind: "error",
+                exit_code: self.exit_code,
+                message,
+                hint,
+            };
+            print(&(serde_json::to_string(&record).expect("it is plain data") + "\n")).ok();
+        }
         self.exit_code
     }
 }

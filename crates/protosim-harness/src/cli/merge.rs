@@ -15,6 +15,7 @@ use super::conclusion::{Conclusion, ConclusionArgs};
 use super::directory::Directory;
 use super::extension::{self, Extension};
 use super::options::CorpusArgs;
+use super::report_budget::ReportBudget;
 use super::{CliError, accounting, interrupt, print_diagnostic};
 use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, README, SCENARIO};
@@ -84,6 +85,7 @@ pub(super) fn run(
         args: &args.conclusion,
         is_slice: false,
         jobs: cores(),
+        budget: ReportBudget::start(args.conclusion.shrink_limit, None),
     };
     let is_interrupted = interrupt::is_interrupted();
     let found = conclusion.report_failures(&context, Vec::new())?;

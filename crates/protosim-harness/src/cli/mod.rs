@@ -44,6 +44,7 @@ mod progress;
 mod questions;
 mod recorder;
 mod replay;
+mod report_budget;
 mod resume;
 mod run;
 mod scenario;

@@ -5,7 +5,7 @@
 
 use std::io::{self, Write as _};
 
-use clap::{Args, ValueEnum};
+use clap::{ArgMatches, Args, ValueEnum};
 
 use super::CliError;
 
@@ -46,6 +46,11 @@ impl Output {
     /// If that fails.
     pub fn print_text(self, text: &str) -> Result<(), CliError> {
         if self.is_for_people() { print(text) } else { Ok(()) }
+    }
+
+    /// Whether a subcommand has this option, with the value `json`.
+    pub(super) fn is_json_in(matches: &ArgMatches) -> bool {
+        matches!(matches.try_get_one("format"), Ok(Some(Format::Json)))
     }
 
     pub(super) fn is_for_people(self) -> bool {

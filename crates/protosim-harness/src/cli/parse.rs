@@ -8,7 +8,7 @@ use std::ffi::OsString;
 
 use clap::{ArgMatches, Command};
 
-use super::CliError;
+use super::{CliError, Output};
 
 const DEFAULT_SUBCOMMAND: &str = "run";
 
@@ -30,7 +30,12 @@ pub fn parse(command: Command, mut words: Vec<OsString>) -> Result<ArgMatches, C
 
     let has_check = command.find_subcommand("check").is_some();
     let error = match command.no_binary_name(true).try_get_matches_from(&words) {
-        Ok(matches) => return Ok(matches),
+        Ok(matches) => {
+            if matches.subcommand().is_some_and(|(_, own)| Output::is_json_in(own)) {
+                super::error::print_as_records();
+            }
+            return Ok(matches);
+        }
         Err(error) => error,
     };
 

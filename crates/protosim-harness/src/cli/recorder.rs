@@ -26,6 +26,7 @@ use super::extension::{self, Extension};
 use super::hashes::OtherProcess;
 use super::interrupt::is_interrupted;
 use super::progress::Progress;
+use super::report_budget::ReportBudget;
 use super::resume::Shards;
 use super::seeds::seed_count;
 use super::sweep::{Start, SweepArgs};
@@ -48,6 +49,12 @@ const SAVE_INTERVAL: Span = Span::from_secs(2);
 
 /// A run that looks wrong may outlast its search by one part in this many of the search's time.
 const OVERTIME_SHARE: u64 = 4;
+
+/// The same if the reports are still to come.
+const SHORT_OVERTIME_SHARE: u64 = 10;
+
+/// The share of the time after the search in which the files of failures may be completed.
+const FILES_PERCENT: u64 = 25;
 
 /// Measures the time that counts towards `--duration`. That includes the regressions, but neither
 /// the boot nor a report.
@@ -93,6 +100,8 @@ pub struct Setup<'a> {
     pub has_last_seed: bool,
     /// Whether a new search begins with seed 0, which identifies the build.
     pub runs_seed_zero: bool,
+    /// Whether no failure runs again before the search has ended, if runs are costly.
+    pub searches_first: bool,
 }
 
 impl Setup<'_> {
@@ -100,14 +109,20 @@ impl Setup<'_> {
     /// wrong gets some overtime to reach its verdict.
     pub fn in_time<T>(&self, work: impl FnOnce() -> T) -> T {
         let Self { system, plan, clock, .. } = *self;
+        let share = if self.searches_first { SHORT_OVERTIME_SHARE } else { OVERTIME_SHARE };
         let overtime_ends = OnceLock::new();
         let is_overtime_over = || {
             let now = clock.ns();
-            (plan.is_over)() && now >= *overtime_ends.get_or_init(|| now + now / OVERTIME_SHARE)
+            (plan.is_over)() && now >= *overtime_ends.get_or_init(|| now + now / share)
         };
         deadline::enforce(&system.cancellation, Runs::Search, &is_overtime_over, || {
             deadline::enforce(&system.cancellation, Runs::Unsuspected, plan.is_over, work)
         })
+    }
+
+    fn report_budget(&self) -> ReportBudget {
+        let duration = self.args.search.duration.map(Span::from_ns);
+        ReportBudget::start(self.args.conclusion.shrink_limit, duration)
     }
 
     /// Identifies the build, unless the first seed of this process will.
@@ -145,6 +160,10 @@ pub struct Recorder<'a, E: Extension> {
     shards: Shards,
     /// The directories of failures that the recorder removes when it has better ones.
     written: BTreeSet<PathBuf>,
+    /// The failures whose directories have only the essential files so far, the oldest first.
+    incomplete: Vec<(PathBuf, Scenario, Outcome)>,
+    /// It starts again when the search ends.
+    budget: ReportBudget,
     /// The first new failure, until another process has replayed it.
     unchecked: Option<Outcome>,
     /// The findings that were reported during the search.
@@ -192,6 +211,8 @@ impl<'a, E: Extension> Recorder<'a, E> {
             resumed_costs: shards.current.costs.clone(),
             shards,
             written: written.collect(),
+            incomplete: Vec::new(),
+            budget: setup.report_budget(),
             unchecked: None,
             reported: Vec::new(),
             since_save: Stopwatch::start(),
@@ -430,7 +451,7 @@ impl<'a, E: Extension> Recorder<'a, E> {
             finding.property,
             Explanation::brief(system, &outcome).title,
         );
-        // The run gets only one report, so its other properties would be easy to overlook.
+        // The run is announced only once, so its other properties would be easy to overlook.
         let mut properties = BTreeSet::from([finding.property]);
         for other in outcome.findings().filter(|other| is_new(other)) {
             if properties.insert(other.property) {
@@ -451,6 +472,8 @@ impl<'a, E: Extension> Recorder<'a, E> {
         extension::load_all(&mut self.extension, &self.shards.earlier)?;
         let reported = std::mem::take(&mut self.reported);
         let stopwatch = Stopwatch::start();
+        self.budget = self.setup.report_budget();
+        self.complete_files();
         let found = self.conclusion().report_failures(&self.context, reported)?;
         self.setup.clock.exclude(stopwatch.ns());
         self.check_first_failure(&found);
@@ -467,7 +490,9 @@ impl<'a, E: Extension> Recorder<'a, E> {
         let Setup { system, plan, .. } = setup;
         let Some(outcome) = self.unchecked.take() else { return };
         let is_reported = outcome.findings().any(|found| found.kind == FindingKind::Nondeterminism);
-        let is_late = setup.is_out_of_time;
+        let budget = self.budget;
+        let is_late =
+            &|| if setup.searches_first { budget.has_used(100) } else { (setup.is_out_of_time)() };
         if !system.has_costly_runs() || is_reported || is_late() {
             return;
         }
@@ -510,6 +535,7 @@ impl<'a, E: Extension> Recorder<'a, E> {
             args: &self.setup.args.conclusion,
             is_slice: self.setup.args.partition.is_some(),
             jobs: self.setup.plan.jobs,
+            budget: self.budget,
         }
     }
 
@@ -560,7 +586,47 @@ impl<'a, E: Extension> Recorder<'a, E> {
         let _meter = ThreadMeter::start(system, Purpose::Explain);
         let scenario = system.draw(outcome.seed, &self.shards.current.settings.of(outcome.seed));
         let outcome = outcome.led_by(|other| other == finding).expect("one of its findings");
-        self.save_failure(scenario, outcome);
+        if self.setup.searches_first && system.has_costly_runs() {
+            self.save_essentials(scenario, outcome);
+        } else {
+            self.save_failure(scenario, outcome);
+        }
+    }
+
+    /// Like [`Self::save_failure`], but leaves the files that take another run for later.
+    fn save_essentials(&mut self, scenario: Scenario, outcome: Outcome) {
+        let overrides = self.shards.current.settings.of(outcome.seed);
+        let finding = outcome.finding().expect("it has failed");
+        let name = artefacts::failure_directory(outcome.seed, finding, &overrides);
+        let path = self.directory.path.join(name);
+        let mut report = Report::unexplained(self.setup.system, scenario, outcome);
+        report.add_seed(&overrides);
+        self.directory.warn(report.write_essentials(&path));
+        self.written.insert(path.clone());
+        self.incomplete.push((path, report.scenario, report.outcome));
+        self.remove_unlisted();
+    }
+
+    /// Adds the traces and the pages, as far as the time allows. The failures that will be reported
+    /// come first.
+    fn complete_files(&mut self) {
+        let system = self.setup.system;
+        let _meter = ThreadMeter::start(system, Purpose::Explain);
+        let firsts = self.summary().failures.values().map(|kept| artefacts::directory_of(&kept[0]));
+        let firsts = Vec::from_iter(firsts);
+        let mut incomplete = std::mem::take(&mut self.incomplete);
+        incomplete.sort_by_key(|(path, ..)| !firsts.iter().any(|name| path.ends_with(name)));
+
+        let budget = self.budget;
+        deadline::enforce(&system.cancellation, Runs::All, &|| budget.has_used(100), || {
+            for (index, (_, scenario, outcome)) in incomplete.into_iter().enumerate() {
+                // Ctrl-C is the usual end of a long sweep, so it still leaves one full directory.
+                if index > 0 && (budget.has_used(FILES_PERCENT) || is_interrupted()) {
+                    break;
+                }
+                self.save_failure(scenario, outcome);
+            }
+        });
     }
 
     /// Writes the files of a scenario, whose run has had this failing `outcome`.
@@ -594,6 +660,7 @@ impl<'a, E: Extension> Recorder<'a, E> {
             !listed.iter().any(|name| path.ends_with(name)) && !path.join(SHRUNK).exists()
         };
         for path in self.written.extract_if(.., is_unlisted) {
+            self.incomplete.retain(|(other, ..)| *other != path);
             self.directory.warn(std::fs::remove_dir_all(path));
         }
     }

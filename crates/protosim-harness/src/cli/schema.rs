@@ -9,6 +9,7 @@ use clap::{Arg, ArgMatches, Command, ValueEnum, value_parser};
 use protosim_engine::system::System;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
+use super::error::ErrorRecord;
 use super::explore::ExploreRecord;
 use super::mutate::MutateRecord;
 use super::questions::VariantRecord;
@@ -30,6 +31,7 @@ enum Record {
     Shrink(ShrinkRecord),
     Moment(MomentRecord),
     Variant(VariantRecord),
+    Error(ErrorRecord<'static>),
 }
 
 /// Generates the schema of a record that only one executable prints.

@@ -272,12 +272,13 @@ pub(super) fn run(
         is_out_of_time: is_over,
         has_last_seed: !args.has_only_duration(),
         runs_seed_zero: plan.seeds.start == 0,
+        searches_first: true,
     };
     let mut recorder = Recorder::new(setup, &start, whole, extension)?;
     if is_guided {
         guided_loop::search(&mut recorder);
     } else {
-        seed_loop::search(&mut recorder)?;
+        seed_loop::search(&mut recorder);
     }
     let exit_code = recorder.conclude()?;
 

@@ -54,6 +54,7 @@ impl Effect {
             | Fault::Upgrade { .. }
             | Fault::Outage { .. }
             | Fault::FailHttp { .. }
+            | Fault::FailJob { .. }
             | Fault::Pause { .. }
             | Fault::Sleep { .. }
             | Fault::SlowProcess { .. }

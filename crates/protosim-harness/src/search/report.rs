@@ -252,6 +252,34 @@ impl<'a> Report<'a> {
         self.write_page(&path.with_extension("html"))
     }
 
+    /// Writes only those files of a failure to `directory` that take no further run.
+    ///
+    /// # Errors
+    ///
+    /// When the file system refuses.
+    pub fn write_essentials(&mut self, directory: &Path) -> io::Result<()> {
+        self.write_origin(directory)?;
+        let readme = format!(
+            "# A failure\n\n```\n{}```\n\nThe sweep has had no time for the trace and the page of this \
+             run. To get them, run its seed.\n",
+            self.text(0, Palette::Plain)
+        );
+        write_atomically(&directory.join(README), readme.as_bytes())?;
+        write_atomically(&directory.join(SCENARIO), self.recorded().as_bytes())
+    }
+
+    /// Writes what a replay needs besides the scenario, and adds the commands for its file.
+    fn write_origin(&mut self, directory: &Path) -> io::Result<()> {
+        let write = |name, text: &str| write_atomically(&directory.join(name), text.as_bytes());
+        self.add_file(&directory.join(SCENARIO));
+        let environment = self.system.environment();
+        if !environment.is_empty() {
+            let lines = environment.iter().map(|(name, value)| format!("{name}\t{value}\n"));
+            write(ENVIRONMENT, &lines.collect::<String>())?;
+        }
+        write(PROGRAM, &format!("{}\n", self.system.names().command))
+    }
+
     /// Runs the scenario once more, writes all about it to `directory`, and adds the commands for
     /// its file. Returns false if the second run contradicts the first one.
     ///
@@ -260,8 +288,7 @@ impl<'a> Report<'a> {
     /// When the file system refuses.
     pub fn write_directory(&mut self, directory: &Path) -> io::Result<bool> {
         let write = |name, text: &str| write_atomically(&directory.join(name), text.as_bytes());
-        write(PROGRAM, &format!("{}\n", self.system.names().command))?;
-        self.add_file(&directory.join(SCENARIO));
+        self.write_origin(directory)?;
 
         let names = self.scenario.names();
         let trace = Tail::default();
@@ -282,17 +309,11 @@ impl<'a> Report<'a> {
         }
         write(README, &readme)?;
         write(REPORT, &self.page(&mut diagram, &*history))?;
-        let environment = self.system.environment();
-        if !environment.is_empty() {
-            let lines = environment.iter().map(|(name, value)| format!("{name}\t{value}\n"));
-            write(ENVIRONMENT, &lines.collect::<String>())?;
-        }
         write("history.jsonl", &history.lines())?;
         write_atomically(&directory.join("trace.txt"), &trace.text.take())?;
         if again.counters.events <= EVENTS_MAX && !again.is_cut_short {
             write(EVENTS, &recorder.finish(again.trace_hash).text())?;
         }
-        // The scenario comes last, so a directory that has one is complete.
         write(SCENARIO, &self.recorded())?;
         Ok(again.is_cut_short || again.equals(&self.outcome))
     }

@@ -92,7 +92,7 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
     let _meter = ThreadMeter::start(system, Purpose::Search);
     let mut after_gap = Vec::new();
     let consume = |(outcome, wall_ns): (Outcome, u64)| {
-        let is_last = is_discarded(system, &outcome);
+        let is_last = is_discarded(system, &outcome) || fails_for_all_seeds(&outcome);
         let is_unfinished = outcome.verdict.is_unfinished();
         let is_unknown =
             matches!(outcome.verdict, Verdict::Unknown(_)) && !is_unfinished && !is_last;
@@ -132,6 +132,12 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
 #[must_use]
 pub fn is_discarded(system: &System, outcome: &Outcome) -> bool {
     outcome.is_cut_short && system.host_changes().stop_reason().is_some()
+}
+
+/// Whether the programs have failed before the first fault, as they will under any other seed.
+#[must_use]
+pub fn fails_for_all_seeds(outcome: &Outcome) -> bool {
+    outcome.programs.as_ref().is_some_and(|details| details.fails_for_all_seeds)
 }
 
 /// Every multiple of this seed runs twice, to find nondeterminism in the code under test.

@@ -17,7 +17,6 @@ use crate::descriptors::{FileId, Object, OpenFile};
 use crate::event::Stream;
 use crate::kernel::Kernel;
 use crate::platform::Platform;
-use crate::process::warm_start;
 use crate::{net, terminal};
 
 /// The flags that have a meaning with `O_PATH`.
@@ -190,14 +189,6 @@ pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Ou
         && file.cache.size > 0
     {
         file.check_seals(F_SEAL_SHRINK)?;
-    }
-
-    if let Some(ino) = call.kernel.fs.tree.regular(&node) {
-        let inode = &call.kernel.fs.tree[ino];
-        // The times of the host's files are unrelated to the machine's clock.
-        if inode.file().is_some_and(|file| file.host_path.is_none()) {
-            warm_start::note_open(call, inode.changed);
-        }
     }
 
     let object = attach(call.kernel, node, flags);

@@ -293,6 +293,8 @@ impl Vfs<'_> {
                 self.check_step(walk, &directory, node)?;
             } else if let Node::Proc(directory) = &directory {
                 missing::report(self.kernel, directory, name, names.clone());
+            } else if let Node::Own(ino) = directory {
+                super::misses::note(self.kernel, ino, std::iter::once(name).chain(names.clone()));
             }
 
             let is_last = names.peek().is_none();

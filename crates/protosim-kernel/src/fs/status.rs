@@ -14,7 +14,6 @@ use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::SECOND;
 use crate::config::Owner;
-use crate::process::warm_start;
 
 // The device number of each file system, as major times 256 plus minor.
 const DISK: u32 = 0x801;
@@ -157,21 +156,7 @@ impl Vfs<'_> {
             status.links = links.count;
         }
 
-        let warm_job = self.caller.and_then(|caller| warm_start::job_of(self.kernel, caller.pid));
         match &inode.kind {
-            // Programs pass through `/tmp` and `/data`, which their previous life has changed. A
-            // warm start must be the same in many runs, so it sees neither times nor a link count.
-            Kind::Directory(_) if warm_job.is_some() => {
-                let [accessed, modified, changed] = [status.born; _];
-                Status {
-                    size: PAGE,
-                    blocks: BLOCKS_PER_PAGE,
-                    accessed,
-                    modified,
-                    changed,
-                    ..status
-                }
-            }
             Kind::File(file) if file.host_path.is_some() => Status {
                 size: file.cache.size,
                 blocks: file.cache.size.div_ceil(PAGE) * BLOCKS_PER_PAGE,

@@ -61,9 +61,13 @@ pub struct Census {
     pub has_python: bool,
     /// The first wall times at which they may have read that clock.
     pub clock_readings: Vec<u64>,
-    /// The longest timeout with which they have waited, for each power of two of nanoseconds.
-    pub timeouts: BTreeMap<u32, u64>,
+    /// The timeouts with which they have waited.
+    pub timeouts: Timeouts,
 }
+
+/// The longest timeout of any wait, for each power of two of nanoseconds.
+#[derive(Clone, Debug, Default)]
+pub struct Timeouts(BTreeMap<u32, u64>);
 
 impl Census {
     pub(crate) const fn count(&mut self, activation: Activation) {
@@ -81,10 +85,17 @@ impl Census {
             | Activation::YoungerWaits => {}
         }
     }
+}
 
-    pub(crate) fn note_timeout(&mut self, length: u64) {
+impl Timeouts {
+    /// Their lengths in nanoseconds, ascending.
+    pub fn lengths(&self) -> impl Iterator<Item = u64> {
+        self.0.values().copied()
+    }
+
+    pub(crate) fn note(&mut self, length: u64) {
         if length >= MIN_TIMEOUT {
-            let longest = self.timeouts.entry(length.ilog2()).or_default();
+            let longest = self.0.entry(length.ilog2()).or_default();
             *longest = length.max(*longest);
         }
     }
@@ -261,6 +272,12 @@ impl Machine {
     /// a *survey* finds the places at which a stall may expose a race.
     pub fn join_survey(&mut self, number: u8) {
         self.kernel.scheduler.survey = Some(Census { machine: number, ..Census::default() });
+    }
+
+    /// The timeouts with which threads have waited since the machine was created.
+    #[must_use]
+    pub const fn timeouts(&self) -> &Timeouts {
+        &self.kernel.scheduler.timeouts
     }
 
     /// `None` unless the machine has joined a survey.

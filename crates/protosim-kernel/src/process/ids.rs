@@ -42,10 +42,7 @@ impl Tasks {
         }
 
         self.container = Some(job);
-        // A warm start has a range of its own.
-        if !self.warm_starts.contains_key(&job) {
-            self.created = 0;
-        }
+        self.created = 0;
         if namespace == PidNamespace::New { (INIT, OUTSIDE) } else { (self.new_pid(), INIT) }
     }
 

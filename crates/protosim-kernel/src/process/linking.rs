@@ -10,8 +10,8 @@
 
 use std::ops::Range;
 
+use super::Pid;
 use super::elf::Elf;
-use super::{Pid, warm_start};
 use crate::abi::*;
 use crate::call::Call;
 use crate::fs;
@@ -80,9 +80,7 @@ pub(super) fn before_call(call: &mut Call<'_>) {
 impl Linking {
     /// Replaces the placeholders.
     pub(super) fn finish(&self, call: &mut Call<'_>) {
-        if !warm_start::includes(call) {
-            call.platform.end_start(call.space);
-        }
+        call.platform.end_start(call.space);
 
         // These writes fail only if a damaged library has been mapped over their targets.
         let arguments = call.process().arguments.start;

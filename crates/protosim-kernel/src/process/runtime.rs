@@ -29,7 +29,7 @@ use self::go::Go;
 use self::java::Jvm;
 use self::python::Python;
 use self::ruby::Ruby;
-use super::{State, holds, interleaving, linking, warm_start};
+use super::{State, holds, interleaving, linking};
 use crate::abi::PROT_EXEC;
 use crate::call::Call;
 use crate::clock::Nanos;
@@ -205,9 +205,6 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> (Trap, Option<Pause>)
     // A start that is equal in many runs must not depend on the schedule.
     if call.process().linking.is_some() {
         return (linking::run(call, turn), None);
-    }
-    if warm_start::includes(call) {
-        return (interleaving::run(call, turn), None);
     }
     let is_wanted = is_searching(call) || call.kernel.scheduler.survey.is_some();
     let has_new_thread = is_wanted && std::mem::take(&mut state(call).has_new_thread);

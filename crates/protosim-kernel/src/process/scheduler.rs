@@ -29,7 +29,7 @@ use super::signal::Info;
 use super::statics::Statics;
 use super::{
     Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, goroutine_holds,
-    lateness, linking, overtaking, preemption, runtime, schedule, time, warm_start,
+    lateness, linking, overtaking, preemption, runtime, schedule, time,
 };
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
@@ -125,6 +125,8 @@ pub(crate) struct Scheduler {
     pub(crate) cost_of_stacks: u32,
     /// Present if the platform samples the machine's memory accesses.
     pub(crate) survey: Option<Census>,
+    /// The timeouts of all waits so far.
+    pub(crate) timeouts: crate::Timeouts,
     /// The runtimes that have started a thread, but whose programs have no preemption points.
     pub(crate) unpreempted_runtimes: BTreeSet<&'static str>,
     /// Whether each finished syscall is reported as an event.
@@ -348,10 +350,7 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
         slice.steps_left -= 1;
         let tid = slice.tid;
         let turns = kernel.scheduler.turns;
-        match warm_start::job_of(kernel, tid) {
-            Some(job) => warm_start::step(kernel, platform, job),
-            None => step(&mut Call::idle(kernel, platform, tid)),
-        }
+        step(&mut Call::idle(kernel, platform, tid));
         wake_waiters(kernel);
         if kernel.fs.disk.has_extra_crash_points && kernel.scheduler.turns > turns {
             fs::mark_stores(kernel, platform, tid);
@@ -466,9 +465,7 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
     let allowed_reads = turn.clock_reads;
 
     let first_point = turn.tripwires.len();
-    if !warm_start::includes(call) {
-        schedule::add_tripwires(call, &mut turn.tripwires);
-    }
+    schedule::add_tripwires(call, &mut turn.tripwires);
     let gate = exit_gate::tripwire(call);
     turn.tripwires.extend(gate);
     let (trap, pause) = shared_resources::run(call, &mut turn);
@@ -552,7 +549,7 @@ fn plain_turn(call: &mut Call<'_>) -> Turn {
     if call.process().linking.is_some() {
         return Turn::new(Clocks::default(), Seed::default());
     }
-    Turn::new(warm_start::clocks(call).unwrap_or(call.kernel.clocks), call.kernel.seed)
+    Turn::new(call.kernel.clocks, call.kernel.seed)
 }
 
 /// Takes a turn that has made this many `reads` of any clock.
@@ -705,10 +702,12 @@ fn block(
             };
 
             call.thread().state = State::Blocked(Box::new(blocked));
-            if let Some(census) = &mut call.kernel.scheduler.survey
-                && let Some(wait) = TimedWait::of(&call.kernel.tasks.threads[&call.tid])
-            {
-                census.note_timeout(wait.length());
+            if let Some(wait) = TimedWait::of(&call.kernel.tasks.threads[&call.tid]) {
+                let scheduler = &mut call.kernel.scheduler;
+                scheduler.timeouts.note(wait.length());
+                if let Some(census) = &mut scheduler.survey {
+                    census.timeouts.note(wait.length());
+                }
             }
             if on_signal != OnSignal::Wait {
                 preemption::release_overtaken(call);

@@ -1,7 +1,6 @@
 //! `uname(2)`, `sysinfo(2)` and `getrandom(2)`. The answers come from the machine's configuration
 //! and its seed, and never from the host.
 
-use super::warm_start;
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::SECOND;
@@ -18,11 +17,9 @@ const UTSNAME_LENGTH: usize = 64;
 impl Call<'_> {
     /// Bytes as `getrandom` gives them. They don't depend on what other processes have drawn.
     pub(crate) fn entropy(&mut self, count: usize) -> Vec<u8> {
-        // A warm start has a seed of its own, and the number of its job differs between runs.
-        let is_warm = warm_start::includes(self);
         let process = self.process();
         process.draws += 1;
-        let job = if is_warm { 0 } else { process.job.0.into() };
+        let job = process.job.0.into();
         let draws = process.draws;
         self.kernel.seed.bytes(count, "entropy", &[job, self.pid.into(), draws])
     }
@@ -53,18 +50,13 @@ pub(crate) fn uname(call: &mut Call<'_>, result: u64) -> Outcome {
 
 pub(crate) fn sysinfo(call: &mut Call<'_>, result: u64) -> Outcome {
     let memory = call.kernel.config.memory;
-    // glibc makes this call for the size of the memory. A warm start must not differ because of it.
-    let (clocks, threads) = match warm_start::clocks(call) {
-        Some(clocks) => (clocks, call.kernel.tasks.tids(call.pid).len()),
-        None => (call.kernel.clocks, call.kernel.tasks.threads.len()),
-    };
-    let uptime = clocks.monotonic / SECOND;
+    let uptime = call.kernel.clocks.monotonic / SECOND;
     let info = Sysinfo {
         uptime,
         total: memory,
         // A fixed share, because the real usage would depend on the host.
         free: memory / 4 * 3,
-        threads: threads as u64,
+        threads: call.kernel.tasks.threads.len() as u64,
         unit: 1,
         ..Sysinfo::ZERO
     };

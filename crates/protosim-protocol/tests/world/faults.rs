@@ -480,6 +480,7 @@ fn swarms_draw_all_faults_and_crashes_meet_work() {
             "fail-dns",
             "move-name",
             "fail-http",
+            "fail-job",
             "skip-time",
             "drop-idle",
             "kill-process",

@@ -1,11 +1,15 @@
 //! The ways in which one request or its reply can go wrong, as the steps of a scenario.
 
+use std::collections::BTreeMap;
+
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::round_trips::RoundTrip;
 use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 use protosim_engine::faults::plan::{REPLY, REQUEST};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, Trigger};
+use protosim_engine::run::Hits;
 
+use super::batch::Batch;
 use super::plan::{EVEN_PPM, Plan, event};
 
 /// Idle time costs CPU too, so no reply is held for longer. Random faults do last longer.
@@ -32,6 +36,9 @@ const SLOW_PERCENT: u64 = 10;
 /// A cut of this length loses a reply, and ends before TCP would send it again.
 const BRIEF_CUT: Span = Span::from_ms(20);
 
+/// A hold of this length outlasts the way of a reply to its caller.
+const BRIEF_HOLD: Span = Span::from_ms(5);
+
 /// An outage of this length breaks connections, and is over before a new one can arrive.
 const INSTANT: Span = Span::from_us(10);
 
@@ -40,7 +47,10 @@ pub(crate) enum Disruption {
     /// The connection breaks before the server gets the request. A new one works at once, so the
     /// caller's cleanup succeeds.
     Reset,
-    /// The server then also refuses new connections for a while.
+    /// The connection breaks right behind a reply, while no request is open. A client that reconnects
+    /// silently has lost its transaction.
+    Closed,
+    /// The server also refuses new connections for a while.
     Outage,
     /// An outage so short that it rarely meets another request. It is not part of the lap.
     BriefOutage,
@@ -66,9 +76,10 @@ pub(crate) enum Disruption {
 impl Disruption {
     /// Those of a lap. The cheap ones that find the most come first, after the deploys of
     /// containers: those are what the user of a Compose file asks about.
-    pub(crate) const LAP: [Self; 10] = [
+    pub(crate) const LAP: [Self; 11] = [
         Self::Deploy,
         Self::Reset,
+        Self::Closed,
         Self::HalfOpen,
         Self::Outage,
         Self::LostReply,
@@ -88,6 +99,7 @@ impl Disruption {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Reset => "reset",
+            Self::Closed => "closed",
             Self::Outage | Self::BriefOutage => "outage",
             Self::HalfOpen => "half-open",
             Self::LostReply => "lost reply",
@@ -124,6 +136,7 @@ impl Disruption {
             Self::LostReply | Self::HalfOpen => {
                 server_allows(FaultKind::Outage) && server_allows(FaultKind::Partition)
             }
+            Self::Closed => server_allows(FaultKind::Outage) && server_allows(FaultKind::Packets),
             Self::CallerKill => allows(FaultKind::Kill, round_trip.callers),
             Self::LateReply => server_allows(FaultKind::Packets),
             Self::VeryLateReply => {
@@ -140,6 +153,21 @@ impl Disruption {
             }
         }
     }
+}
+
+/// Round trips that get the same disruption.
+pub(crate) type RoundTripBatch<'a> = Batch<'a, Disruption, RoundTrip>;
+
+/// All pairs of a round trip and a disruption, so that a summary can list the untried ones.
+pub(crate) fn plan_table(lists: &[RoundTripBatch<'_>]) -> BTreeMap<String, Hits> {
+    let mut table = BTreeMap::<String, Hits>::new();
+    for (disruption, round_trips) in lists {
+        for round_trip in round_trips {
+            let hits = table.entry(round_trip.name.clone()).or_default();
+            hits.insert(disruption.name().to_owned(), 0);
+        }
+    }
+    table
 }
 
 /// A share of the caller's timeout, if that is known and the result is affordable.
@@ -179,6 +207,8 @@ impl Plan<'_> {
             Disruption::LostReply | Disruption::HalfOpen => {
                 Fault::Cut { from: server.clone(), to: peer }
             }
+            // The reset then arrives right behind the reply, and cannot overtake it.
+            Disruption::Closed => Fault::Hold { from: server.clone(), to: peer, kinds: Vec::new() },
             // Acknowledgements still pass, so the connection survives.
             Disruption::LateReply | Disruption::VeryLateReply => {
                 Fault::Hold { from: server.clone(), to: peer, kinds: vec!["Data".to_owned()] }
@@ -191,6 +221,10 @@ impl Plan<'_> {
             let outage = Fault::Outage { node: server, silent: disruption == Disruption::HalfOpen };
             // The cut must be over, or it would take the last acknowledgement too.
             self.add(Step::after(BRIEF_CUT.plus(INSTANT), outage), span, "its connection breaks");
+        } else if disruption == Disruption::Closed {
+            self.add(step, BRIEF_HOLD, disruption.name());
+            let outage = Fault::Outage { node: server, silent: false };
+            self.add(Step::after(INSTANT, outage), span, "its connection breaks");
         } else if disruption == Disruption::ServerKillAtWork {
             self.steps.push(Step { why: disruption.name().to_owned(), ..step });
             let gap = round_trip.latency.unwrap_or_default().percent(50);
@@ -210,7 +244,7 @@ impl Plan<'_> {
         let is_blind = self.stream.chance_ppm(BLIND_PPM);
         let mut between = |(least, most)| Span::from_ms(self.stream.magnitude(least, most));
         match disruption {
-            Disruption::Reset => INSTANT,
+            Disruption::Reset | Disruption::Closed => INSTANT,
             Disruption::LostReply if is_instant => INSTANT,
             // The server is back at once, so only this connection can keep the caller waiting.
             Disruption::HalfOpen => BRIEF_CUT,

@@ -110,7 +110,8 @@ impl Plan<'_> {
             | FaultKind::Dns
             | FaultKind::Delay
             | FaultKind::Idle
-            | FaultKind::Http => return None,
+            | FaultKind::Http
+            | FaultKind::Job => return None,
             _ => unreachable!("no search can draw `{kind}`"),
         })
     }

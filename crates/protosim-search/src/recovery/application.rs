@@ -60,7 +60,7 @@ pub(super) fn patterns<'a>(draw: &Draw<'a>) -> Vec<Pattern<'a>> {
 
 fn startup_batches<'a>(
     config: &'a Config,
-    RoundTrips { at_startup, under_load }: &'a RoundTrips,
+    RoundTrips { at_startup, under_load, .. }: &'a RoundTrips,
 ) -> Vec<Batch<'a, &'a str, RoundTrip>> {
     let mut lists = BTreeMap::<&str, Vec<&RoundTrip>>::new();
     for round_trip in at_startup {

@@ -4,18 +4,15 @@
 //! seed takes a *batch*: one kind of disruption at several round trips, one after the other. Kinds
 //! are not mixed, because a kill would repair a worker that an earlier reset has left stuck.
 
-use std::collections::BTreeMap;
-
 use protosim_cluster::config::FaultMix;
 use protosim_cluster::round_trips::RoundTrip;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::search::{Draw, Search};
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::Gate;
-use protosim_engine::run::Hits;
 
-use crate::nemesis::batch::{self, Batch};
-use crate::nemesis::disruption::Disruption;
+use crate::nemesis::batch;
+use crate::nemesis::disruption::{Disruption, RoundTripBatch, plan_table};
 use crate::nemesis::{
     Conditions, Plan, can_check_idle_traffic, draw_idle_traffic, offset_wall_clocks, small,
 };
@@ -39,6 +36,10 @@ const RECOVERY: Span = Span::from_secs(2);
 /// The share of runs with a single client. The others need the requests for each of theirs.
 const ONE_CLIENT_PPM: u32 = 800_000;
 
+/// How often a run closes the connection after one round trip, and the most occurrences in between.
+const CLOSINGS: u64 = 4;
+const CLOSING_GAP_MAX: u64 = 5;
+
 #[derive(Debug)]
 pub(crate) struct RoundTrips;
 
@@ -55,8 +56,6 @@ impl Search for RoundTrips {
         with_batch(draw, Conditions::after_boot(draw)?.scenario, index)
     }
 }
-
-type RoundTripBatch<'a> = Batch<'a, Disruption, RoundTrip>;
 
 /// For each disruption, the round trips that can have it. Only an application has any.
 fn lists<'a>(draw: &Draw<'a>) -> Vec<RoundTripBatch<'a>> {
@@ -80,11 +79,51 @@ fn batches<'a>(lists: &[RoundTripBatch<'a>]) -> Vec<RoundTripBatch<'a>> {
 
 /// Gives a scenario the batch with this index, unless the test allows no disruption.
 fn with_batch(draw: &Draw<'_>, mut scenario: Scenario, index: u64) -> Option<Scenario> {
-    let Draw { config, overrides, .. } = *draw;
+    let config = draw.config;
     let lists = lists(draw);
-    let (disruption, mut batch) = batch::nth(batches(&lists), index)?;
+    let (disruption, batch) = batch::nth(batches(&lists), index)?;
 
     let mut plan = Plan::new(config, &scenario, "round trips");
+    if disruption == Disruption::Closed && config.load.has_requests() {
+        close_under_competition(&mut plan, &batch);
+    } else {
+        disrupt_in_turn(draw, &mut plan, &mut scenario, disruption, batch);
+    }
+    plan.spread_requests(&mut scenario, &draw.overrides);
+    plan.add_to(&mut scenario);
+    offset_wall_clocks(config, &mut scenario);
+    draw_idle_traffic(config, &mut scenario);
+    // A subscription that waits forever loses no request, and is only silent.
+    if disruption == Disruption::HalfOpen {
+        scenario.cluster.idle_traffic = can_check_idle_traffic(config, &scenario);
+    }
+    scenario.cluster.set_round_trip_plan(plan_table(&lists));
+    Some(scenario)
+}
+
+/// A transaction that has lost its connection does harm only if another one competes with it. So all
+/// clients send their requests back to back, and each round trip has several chances.
+fn close_under_competition(plan: &mut Plan<'_>, batch: &[&RoundTrip]) {
+    for round_trip in batch {
+        let mut nth = 0;
+        for _ in 0..CLOSINGS {
+            nth += plan.stream.within(1, CLOSING_GAP_MAX);
+            plan.disrupt(Gate::Start, round_trip, nth, Disruption::Closed);
+        }
+    }
+    plan.requests = small(2 * CLOSINGS * CLOSING_GAP_MAX);
+    plan.duration = Span::ZERO;
+}
+
+/// Lets the application recover from each disruption before the next one.
+fn disrupt_in_turn(
+    draw: &Draw<'_>,
+    plan: &mut Plan<'_>,
+    scenario: &mut Scenario,
+    disruption: Disruption,
+    mut batch: Vec<&RoundTrip>,
+) {
+    let Draw { config, overrides, .. } = *draw;
     // The calm run has had at least this many requests.
     let least_requests = config.load.requests.div_ceil(3).max(2);
     let is_rare =
@@ -117,28 +156,6 @@ fn with_batch(draw: &Draw<'_>, mut scenario: Scenario, index: u64) -> Option<Sce
         let last = batch.iter().map(|round_trip| round_trip.first_at).max().unwrap_or_default();
         plan.duration = plan.duration.plus(last.since(Time::ZERO));
     }
-    plan.spread_requests(&mut scenario, &overrides);
-    plan.add_to(&mut scenario);
-    offset_wall_clocks(config, &mut scenario);
-    draw_idle_traffic(config, &mut scenario);
-    // A subscription that waits forever loses no request, and is only silent.
-    if disruption == Disruption::HalfOpen {
-        scenario.cluster.idle_traffic = can_check_idle_traffic(config, &scenario);
-    }
-    scenario.cluster.set_round_trip_plan(table(&lists));
-    Some(scenario)
-}
-
-/// All pairs of a round trip and a disruption, so that a summary can list the untried ones.
-fn table(lists: &[RoundTripBatch<'_>]) -> BTreeMap<String, Hits> {
-    let mut table = BTreeMap::<String, Hits>::new();
-    for (disruption, round_trips) in lists {
-        for round_trip in round_trips {
-            let hits = table.entry(round_trip.name.clone()).or_default();
-            hits.insert(disruption.name().to_owned(), 0);
-        }
-    }
-    table
 }
 
 #[cfg(test)]
@@ -179,6 +196,7 @@ mod tests {
             first,
             [
                 "reset",
+                "closed",
                 "half-open",
                 "outage",
                 "late reply",

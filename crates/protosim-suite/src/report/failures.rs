@@ -43,7 +43,10 @@ pub(super) fn report(
     if !summary.tests.is_empty() {
         entries.sort_by_key(|entry| verdicts::severity(results, runs, entry.signature));
     }
+    let mut unreported = entries.iter().flat_map(|entry| entry.unreported).count();
     for mut entry in entries {
+        let due = unreported.min(REPORTS_MAX.saturating_sub(reports));
+        unreported -= usize::from(entry.unreported.is_some());
         let has_room = if is_quick {
             reports < QUICK_REPORTS_MAX && stopwatch.ns() <= QUICK_REPORTS_LIMIT.as_ns()
         } else {
@@ -54,7 +57,6 @@ pub(super) fn report(
             && let Some(failure) = entry.unreported
         {
             let limit = if !is_quick {
-                conclusion.announce(failure);
                 DEFAULT_SHRINK_LIMIT
             } else if reports == 0 {
                 FIRST_TEST_LIMIT
@@ -64,9 +66,14 @@ pub(super) fn report(
             reports += 1;
             let note = summary.cause_of_failure(failure).map(causes::note).unwrap_or_default();
             let is_of_suite = failure.seed.number() < TestProfile::SEEDS;
-            let report = if is_quick && is_of_suite && is_slow(summary) {
+            let report = if !results.has_command {
+                conclusion.report_in_turn(failure, due, &note, &mut entry.record)
+            } else if is_quick && is_of_suite && is_slow(summary) {
                 conclusion.report_within(failure, limit, &note, &mut entry.record)
             } else {
+                if !is_quick {
+                    conclusion.announce(failure);
+                }
                 conclusion.report(failure, limit, &note, &mut entry.record)
             };
             let text = shown.add(entry.signature, &entry.record.message.description);

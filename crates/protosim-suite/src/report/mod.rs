@@ -45,6 +45,8 @@ pub struct SuiteResults {
     pub(crate) summary: TestSummary,
     /// The classes of causes that are only warnings.
     tolerated: Vec<CauseClass>,
+    /// Whether the cluster runs a test command, and does not come from a file.
+    has_command: bool,
     /// Whether the cluster runs a test command whose tests cannot run on their own.
     has_unknown_runner: bool,
     /// Whether it runs a test command without any `--service`.
@@ -68,6 +70,7 @@ impl SuiteResults {
         Self {
             summary: TestSummary::default(),
             tolerated,
+            has_command: config.command.is_some(),
             has_unknown_runner: config.command.is_some() && !config.load.lists_tests,
             lacks_services: config.command.is_some() && config.services.is_empty(),
         }

@@ -26,6 +26,7 @@ fn concluded(searched: &Searched, known: &[&str]) -> SweepContext {
         lacks_services: false,
         summary: searched.summary.clone(),
         tolerated: vec![CauseClass::Order, CauseClass::RunnerTimeout],
+        has_command: true,
         has_unknown_runner: false,
     };
     let mut context = SweepContext {

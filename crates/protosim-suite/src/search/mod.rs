@@ -53,10 +53,8 @@ pub(crate) fn run(
     let lists_tests = cluster.config.load.lists_tests;
     let whole = args.seeds.clone().unwrap_or(OPEN_SEEDS);
     if lists_tests && whole.start >= TestProfile::SEEDS {
-        let error = CliError::usage("--seeds: each test has only a million schedules");
-        return Err(
-            error.hint(format!("to repeat a seed, use `{} run --seed`", system.names().command))
-        );
+        let hint = format!("to repeat a seed, use `{} run --seed`", system.names().command);
+        return Err(CliError::usage("--seeds: each test has only a million schedules").hint(hint));
     }
     let seeds = match args.partition {
         // A slice of a suite has some of its tests instead, with all their schedules.
@@ -92,6 +90,7 @@ pub(crate) fn run(
         is_out_of_time: &|| is_over() && !rule.is_some_and(StopRule::is_decided),
         has_last_seed: rule.is_none(),
         runs_seed_zero: lists_tests || plan.seeds.start == 0,
+        searches_first: false,
     };
     let recorder = Recorder::new(setup, &start, whole, results)?;
 

@@ -10,7 +10,6 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use protosim_cluster::WarningSign;
 use protosim_cluster::config::Program;
 use protosim_cluster::history::{Answer, Operation, Output};
 use protosim_cluster::machine::{
@@ -20,6 +19,7 @@ use protosim_cluster::observer::Observer;
 use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Workload};
+use protosim_cluster::{WarningSign, World};
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::run::{Description, FindingKind, Outcome, Part};
 use protosim_engine::scenario::Action;
@@ -28,10 +28,11 @@ use protosim_kernel::{Job, Packet, Stream};
 use super::coordinator::WorkerTest;
 use super::extension::{Extension, ExtensionMessage};
 use super::id::JobId;
-use super::ledger::{self, DONE, FAILED, Ledger, OVERDUE, Problem, STATE, SUBMIT};
+use super::ledger::{self, DONE, FAILED, Ledger, OPTIONAL, OVERDUE, Problem, STATE, SUBMIT};
 use super::pacing::submission_time;
 use super::promise::{Delivery, JOB_ID, Jobs, NAME};
 use super::recorder::{JobRecorder, ProbeDone};
+use super::submitter;
 use super::verdict::{NO_DUPLICATE, NO_LOSS};
 use crate::shared::final_requests::Conclude;
 
@@ -41,6 +42,9 @@ const LINGER_PPM: u32 = 250_000;
 
 /// If a probe is not done after this many timeouts, it may be lost, so another one follows.
 const PROBE_TIMEOUTS: u64 = 8;
+
+/// How often a client repeats a submission whose outcome is unknown, if IDs are unique.
+const RESUBMISSIONS_MAX: u32 = 2;
 
 /// A list that has not changed for this many timeouts is stable.
 const STABLE_TIMEOUTS: u64 = 10;
@@ -67,6 +71,10 @@ impl Workload for Jobs {
             open: None,
             deadline: None,
             ending: None,
+            observed: Observed::default(),
+            resubmission: None,
+            resubmissions: 0,
+            calls: 0,
         }))
     }
 
@@ -95,13 +103,21 @@ impl Workload for Jobs {
         matches!(property, NO_LOSS | NO_DUPLICATE) && !draws_jobs && !lists_jobs
     }
 
+    fn example(&self, world: &World) -> Vec<Part> {
+        let trail = &world.monitor().observer::<JobRecorder>().trail;
+        trail.jobs().next().map(|job| trail.timeline(job, &self.config)).unwrap_or_default()
+    }
+
+    fn allowances(&self) -> Vec<String> {
+        self.excuses_in_words()
+    }
+
     fn late_property(&self) -> Option<&'static str> {
         Some(NO_DUPLICATE)
     }
 
     fn parse(&self, text: &str) -> Result<Operation, String> {
-        let has_command = self.config.machines.iter().any(|own| own.commands.contains_key(text));
-        if matches!(text, DONE | FAILED) && has_command {
+        if text == DONE || text == FAILED && self.has_command(FAILED) {
             return Ok(ledger::interim_listing(text));
         }
         let job = JobId::find(text.as_bytes()).find(|job| job.round().is_none());
@@ -135,6 +151,15 @@ fn report_arrival(machine: &mut Machine, data: &[u8]) {
     }
 }
 
+/// The coordinator's message with what no command of the client can find out.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Observed {
+    /// The job of each line `done ID`.
+    pub(super) printed: Vec<JobId>,
+    /// The jobs that need not be done.
+    pub(super) optional: Vec<JobId>,
+}
+
 /// Times are nanoseconds since the start of the run.
 #[derive(Clone, Debug)]
 pub(super) struct Client {
@@ -146,6 +171,13 @@ pub(super) struct Client {
     /// When the next command begins, or when the open one is given up.
     deadline: Option<u64>,
     ending: Option<Ending>,
+    observed: Observed,
+    /// The submission that comes next, because its outcome is unknown.
+    resubmission: Option<Operation>,
+    /// How often the latest submission has been repeated.
+    resubmissions: u32,
+    /// The number of operations so far. It tells the reply to the open one from a late one.
+    calls: u64,
 }
 
 /// The command that is running.
@@ -201,7 +233,10 @@ impl Agent for Client {
         if self.open.is_none() {
             return self.begin(machine);
         }
-        machine.supervisor.kill_services(&mut machine.kernel, machine.uptime);
+        // A function goes on, as it would in a web server whose client has given up.
+        if machine.supervisor.job(Purpose::Request).is_some() {
+            machine.supervisor.kill_services(&mut machine.kernel, machine.uptime);
+        }
         self.end(
             machine,
             Err(format!("it timed out after {}", self.jobs.config.load.request_timeout)),
@@ -215,17 +250,25 @@ impl Agent for Client {
 
     fn assign(&mut self, now: u64, work: Work) {
         self.work.update(work);
-        if self.open.is_none() && self.ending.is_none() {
+        if self.open.is_none() && self.ending.is_none() && self.resubmission.is_none() {
             self.plan_submission(now);
         }
     }
 
     fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
         if let Some(Conclude { entries }) = message.downcast_ref() {
-            let mut ending = self.ending_at(machine.now, Ledger::of(entries));
+            let mut ending = self.ending_at(machine.now, self.jobs.ledger(entries));
             ending.warn(&self.jobs, machine);
             self.ending = Some(ending);
             self.deadline = Some(machine.now);
+        }
+        if let Some(observed) = message.downcast_ref() {
+            self.observed.clone_from(observed);
+            // This listing costs nothing, so it need not wait for its turn.
+            let is_waiting = |ending: &Ending| ending.queue.is_empty() && self.deadline.is_some();
+            if self.ending.as_ref().is_some_and(is_waiting) && !self.jobs.has_command(DONE) {
+                self.deadline = Some(machine.now);
+            }
         }
         if let Some(message) = message.downcast_ref()
             && let Some(ending) = &mut self.ending
@@ -246,6 +289,12 @@ impl Agent for Client {
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, stream: Stream, line: &str) -> bool {
+        if let Some((call, result)) = submitter::reply(line) {
+            if call == self.calls {
+                self.end(machine, result.map(|()| Output::done()));
+            }
+            return true;
+        }
         let Some(open) = &mut self.open else { return false };
         if machine.supervisor.job(Purpose::Request) != Some(job) {
             return false;
@@ -270,6 +319,7 @@ impl Agent for Client {
 
     fn lose_power(&mut self) {
         self.open = None;
+        self.resubmission = None;
         self.deadline = None;
     }
 }
@@ -300,7 +350,8 @@ impl Client {
             stage: Stage::Draining,
             within,
             sole_property,
-            lingers: self.jobs.delivery != Delivery::AtLeastOnce && (linger || draws_linger),
+            // In most runs, a fault would excuse what `at-least-once` could find by waiting.
+            lingers: linger || draws_linger && self.jobs.delivery != Delivery::AtLeastOnce,
             queue: VecDeque::new(),
             began: now,
             failing: None,
@@ -320,27 +371,50 @@ impl Client {
         self.deadline = (!self.work.is_done()).then_some(due);
     }
 
-    /// Begins the next command. Returns whether it has started.
-    fn begin(&mut self, machine: &mut Machine) -> bool {
-        let scripts = &machine.supervisor.config.commands;
-        let (operation, number) = if let Some(ending) = &mut self.ending {
-            (ending.next(machine.now, scripts.contains_key(FAILED)), None)
-        } else {
-            let drawn = || ledger::about(SUBMIT, JobId::of(self.index, self.work.next));
-            (self.work.listed().cloned().unwrap_or_else(drawn), self.work.take())
-        };
-
-        let mut program = Program::clone(&scripts[operation.function()]);
-        if let Some(job) = ledger::job_of(&operation) {
-            for word in &mut program.command.arguments {
-                *word = word.replace(JOB_ID, &job.to_string());
-            }
+    /// The next operation, and its number if the scenario has asked for it.
+    fn next_operation(&mut self, now: u64) -> (Operation, Option<u32>) {
+        if let Some(ending) = &mut self.ending {
+            return (ending.next(now, &self.jobs, &self.observed.optional), None);
         }
+        if let Some(operation) = self.resubmission.take() {
+            return (operation, None);
+        }
+        self.resubmissions = 0;
+        let drawn = || ledger::about(SUBMIT, JobId::of(self.index, self.work.next));
+        (self.work.listed().cloned().unwrap_or_else(drawn), self.work.take())
+    }
 
+    /// Begins the next operation. Returns whether there is new work.
+    fn begin(&mut self, machine: &mut Machine) -> bool {
+        let (operation, number) = self.next_operation(machine.now);
+        let command = machine.supervisor.config.commands.get(operation.function()).cloned();
+        let job = ledger::job_of(&operation);
         machine.invoke(number, operation.clone(), None);
+        self.calls += 1;
         self.deadline = Some(machine.now + self.jobs.config.load.request_timeout.as_ns());
         self.open = Some(Open { operation, output: Vec::new(), error: String::new() });
-        machine.supervisor.start(&mut machine.kernel, Purpose::Request, Arc::new(program))
+
+        match (command, job) {
+            (Some(command), Some(job)) => {
+                let mut program = Program::clone(&command);
+                for word in &mut program.command.arguments {
+                    *word = word.replace(JOB_ID, &job.to_string());
+                }
+                machine.supervisor.start(&mut machine.kernel, Purpose::Request, Arc::new(program))
+            }
+            (Some(command), None) => {
+                machine.supervisor.start(&mut machine.kernel, Purpose::Request, command)
+            }
+            (None, Some(job)) => {
+                submitter::request(machine, self.calls, job);
+                true
+            }
+            (None, None) => {
+                let lines = Vec::from_iter(self.observed.printed.iter().map(JobId::to_string));
+                self.end(machine, Ok(ledger::listing(&lines)));
+                true
+            }
+        }
     }
 
     /// Ends the open command. One that fails may still have had an effect.
@@ -351,7 +425,17 @@ impl Client {
             Err(reason) => Event::GaveUp(reason),
         });
 
-        let Some(ending) = &mut self.ending else { return self.plan_submission(machine.now) };
+        let Some(ending) = &mut self.ending else {
+            let is_unknown = outcome.is_err() && operation.function() == SUBMIT;
+            if is_unknown && self.jobs.is_unique && self.resubmissions < RESUBMISSIONS_MAX {
+                self.resubmissions += 1;
+                self.resubmission = Some(operation);
+                self.deadline = Some(machine.now + self.jobs.config.timeout.percent(10).as_ns());
+            } else {
+                self.plan_submission(machine.now);
+            }
+            return;
+        };
         ending.ledger.record(&operation, outcome.as_ref().ok());
         let pause = match outcome {
             // `state` only adds to a report, so it may fail.
@@ -368,7 +452,7 @@ impl Client {
 impl Ending {
     /// Tells the search what looks wrong so far, because the verdict may be minutes away.
     fn warn(&mut self, jobs: &Jobs, machine: &mut Machine) {
-        let awaited = self.describe_wait(jobs);
+        let awaited = self.describe_wait();
         // Any job that gets done changes the words, and so begins a new wait.
         if awaited != self.awaited {
             let since = Time::from_ns(machine.now);
@@ -384,7 +468,7 @@ impl Ending {
                 jobs.delivery != Delivery::AtLeastOnce && self.ledger.has_duplicates()
             }
             Stage::Probing { .. } | Stage::Explaining => {
-                let problems = self.ledger.problems(jobs.delivery);
+                let problems = self.certain_problems(jobs);
                 problems.iter().any(|(problem, _)| *problem == Problem::Duplicated)
             }
         };
@@ -394,10 +478,13 @@ impl Ending {
         }
     }
 
-    fn describe_wait(&self, jobs: &Jobs) -> Option<String> {
-        let missing =
-            if jobs.delivery == Delivery::AtMostOnce { Vec::new() } else { self.ledger.missing() };
-        match (&missing[..], self.stage) {
+    /// Only the verdict knows whether `at-least-once` excuses a duplicate.
+    fn certain_problems(&self, jobs: &Jobs) -> Vec<(Problem, Vec<JobId>)> {
+        self.ledger.problems(|_| jobs.delivery == Delivery::AtLeastOnce)
+    }
+
+    fn describe_wait(&self) -> Option<String> {
+        match (&self.ledger.missing()[..], self.stage) {
             ([job], _) => Some(format!("job {job}")),
             ([job, others @ ..], _) => Some(format!("job {job} and {} more", others.len())),
             ([], _) if self.failing.is_some() => {
@@ -411,12 +498,17 @@ impl Ending {
     }
 
     /// The next command. If no other one is due, that is a listing.
-    fn next(&mut self, now: u64, lists_failed: bool) -> Operation {
+    fn next(&mut self, now: u64, jobs: &Jobs, optional: &[JobId]) -> Operation {
         if self.queue.is_empty() {
             self.is_overdue = now - self.began >= self.within.as_ns();
-            let fields = [("f", DONE.into()), (OVERDUE, self.is_overdue.then_some(true).into())];
+            let optional = Vec::from_iter(optional.iter().map(JobId::to_string));
+            let fields = [
+                ("f", DONE.into()),
+                (OVERDUE, self.is_overdue.then_some(true).into()),
+                (OPTIONAL, (!optional.is_empty()).then_some(optional).into()),
+            ];
             self.queue.push_back(Operation::new(DONE.to_owned(), fields));
-            if lists_failed {
+            if jobs.has_command(FAILED) {
                 self.queue.push_back(Operation::of(FAILED));
             }
         }
@@ -459,7 +551,7 @@ impl Ending {
             return Some(Span::ZERO);
         }
 
-        if self.is_overdue && !has_submitted && self.uses_extension(jobs) {
+        if self.is_overdue && !has_submitted && self.uses_extension() {
             // The coordinator says when to go on.
             return Some(self.within);
         }
@@ -477,8 +569,8 @@ impl Ending {
     }
 
     /// Takes a listing after the deadline. Returns whether the stage goes on all the same.
-    fn uses_extension(&mut self, jobs: &Jobs) -> bool {
-        self.extension = match (self.extension, self.describe_wait(jobs).is_some()) {
+    fn uses_extension(&mut self) -> bool {
+        self.extension = match (self.extension, self.describe_wait().is_some()) {
             (Extension::Granted | Extension::InUse, true) => Extension::InUse,
             (Extension::InUse, false) => Extension::CaughtUp,
             (other, _) => other,
@@ -489,10 +581,13 @@ impl Ending {
     /// Whether waiting for the jobs of the run can no longer change the verdict.
     fn may_stop_draining(&self, jobs: &Jobs, now: u64) -> bool {
         let waited = Span::from_ns(now - self.began);
-        let may_be_lost = jobs.delivery == Delivery::AtMostOnce
-            && waited >= jobs.config.timeout.times(STABLE_TIMEOUTS);
-        let awaits_duplicate = self.lingers && !self.ledger.has_duplicates();
-        !awaits_duplicate && (self.ledger.is_drained() || may_be_lost)
+        // An optional job may well be done, or even be done twice.
+        let is_stable = self.ledger.excused_losses() == 0
+            || waited >= jobs.config.timeout.times(STABLE_TIMEOUTS);
+        // A backlog has more time, but no lease is longer than `within`.
+        let awaits_duplicate =
+            self.lingers && waited < jobs.within && !self.ledger.has_duplicates();
+        !awaits_duplicate && self.ledger.is_drained() && is_stable
     }
 
     /// A probe is done, but jobs that have had all their time are still missing. So the run has
@@ -536,13 +631,12 @@ impl Ending {
         let timeout = jobs.config.timeout;
         let served = self.ledger.served(round);
         // The probe may have woken older jobs, which take longer than it. Those are late, not lost.
-        let misses_jobs = jobs.delivery != Delivery::AtMostOnce && !self.ledger.is_drained();
-        if served.is_some() && misses_jobs && !self.is_overdue {
+        if served.is_some() && !self.ledger.is_drained() && !self.is_overdue {
             self.shorten_wait(jobs, machine.now);
             return Some(self.backoff(jobs, machine.now));
         }
 
-        let problems = self.ledger.problems(jobs.delivery);
+        let problems = self.certain_problems(jobs);
         let is_last_round = !problems.is_empty() || round + 1 >= jobs.workers.count();
         if let Some(job) = served
             && !is_last_round

@@ -9,11 +9,14 @@
 
 use std::sync::Arc;
 
+use protosim_cluster::machine::NodeCommand;
 use protosim_cluster::workload::{Coordinator, Due, Judgement};
 use protosim_cluster::{Run, Simulation, World};
-use protosim_engine::engine::Intervention;
+use protosim_engine::engine::{Intervention, NodeIndex};
 use protosim_engine::run::Notice;
 
+use super::client::Observed;
+use super::excuses::Excuses;
 use super::extension::Extender;
 use super::promise::Jobs;
 use super::recorder::JobRecorder;
@@ -25,6 +28,8 @@ pub(super) struct WorkerTest {
     jobs: Arc<Jobs>,
     requests: FinalRequests,
     extender: Extender,
+    /// What the first client has last been told.
+    observed: Observed,
 }
 
 impl WorkerTest {
@@ -32,6 +37,7 @@ impl WorkerTest {
         Self {
             requests: FinalRequests::new(&jobs.config, None),
             extender: Extender::default(),
+            observed: Observed::default(),
             jobs,
         }
     }
@@ -43,6 +49,20 @@ impl WorkerTest {
         skips.find_map(|skip| {
             time_skips::unfairness(skip, &history.entries, self.jobs.within, listings)
         })
+    }
+
+    /// Tells the first client what only the simulator has seen, if that has changed.
+    fn inform_client(&mut self, run: &mut Run<'_>) {
+        let recorder = run.world.monitor().observer::<JobRecorder>();
+        let observed = Observed {
+            printed: recorder.printed.done.iter().map(|(_, job)| *job).collect(),
+            optional: Excuses::new(&self.jobs, recorder, run.scenario).optional(),
+        };
+        if observed != self.observed {
+            self.observed = observed.clone();
+            let client = NodeIndex::new(self.jobs.config.names.servers);
+            run.world.command(client, NodeCommand::Message(Arc::new(observed)));
+        }
     }
 
     /// If a probe is done, stops its worker.
@@ -69,6 +89,7 @@ impl WorkerTest {
 
 impl Coordinator for WorkerTest {
     fn verify(&mut self, run: &mut Run<'_>) -> Due {
+        self.inform_client(run);
         self.retire_worker(run);
         self.extender.poll(run, &self.jobs)?;
         self.requests.poll(run)
@@ -80,11 +101,12 @@ impl Coordinator for WorkerTest {
 
     fn judge(&self, simulation: &mut Simulation) -> Judgement {
         let monitor = simulation.world().monitor();
-        let trail = &monitor.observer::<JobRecorder>().trail;
+        let recorder = monitor.observer::<JobRecorder>();
+        let excuses = Excuses::new(&self.jobs, recorder, simulation.scenario());
         let history = monitor.history();
         let mut judgement = Judgement {
-            findings: self.jobs.findings(&history, trail),
-            reservations: self.jobs.reservations(&history),
+            findings: self.jobs.findings(&history, &recorder.trail, excuses),
+            reservations: self.jobs.reservations(&history, excuses),
             properties: self.jobs.properties(),
             ..Judgement::default()
         };

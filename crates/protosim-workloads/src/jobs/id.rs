@@ -25,6 +25,11 @@ impl JobId {
         Self(FIRST + 1_000 * u32::from(client) + number % Self::COUNT_MAX + 1)
     }
 
+    /// The job that a client submits during the boot. No ledger has it.
+    pub(crate) fn warm_up(client: u8) -> Self {
+        Self(FIRST + 1_000 * u32::from(client))
+    }
+
     /// A job that tests the workers after the faults.
     pub(crate) const fn probe(round: u32, attempt: u32) -> Self {
         Self(PROBES + 100 * round + attempt % 99 + 1)
@@ -33,6 +38,11 @@ impl JobId {
     /// The round of a probe. `None` for other jobs.
     pub(crate) fn round(self) -> Option<u32> {
         Some(self.0.checked_sub(PROBES)? / 100)
+    }
+
+    /// The ID that is all of this word.
+    pub(crate) fn parse(word: &str) -> Option<Self> {
+        Self::find(word.as_bytes()).next().filter(|_| word.len() == DIGITS)
     }
 
     /// Each occurrence of an ID, whatever surrounds it.

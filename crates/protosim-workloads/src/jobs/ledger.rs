@@ -12,7 +12,6 @@ use protosim_cluster::history::{Entry, Operation, Output, output};
 use serde_json::Value;
 
 use super::id::JobId;
-use super::promise::Delivery;
 
 pub(super) const SUBMIT: &str = "submit";
 pub(super) const DONE: &str = "done";
@@ -21,6 +20,9 @@ pub(super) const STATE: &str = "state";
 
 /// The field of a listing after which no job may take any longer.
 pub(super) const OVERDUE: &str = "overdue";
+
+/// The field of a listing with the jobs that need not be done.
+pub(super) const OPTIONAL: &str = "optional";
 
 /// The field of a listing that a scenario requests. Its jobs need not be listed again, because their
 /// records may expire when time passes.
@@ -58,10 +60,14 @@ impl Problem {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ledger {
-    /// How often each job was submitted.
+    /// Whether a second submission of an ID must not run its job again.
+    is_unique: bool,
+    /// How often each job may be done: once for each submission, unless IDs are unique.
     submitted: BTreeMap<JobId, u32>,
     /// The jobs whose `submit` has succeeded. The others may or may not be done.
     accepted: BTreeSet<JobId>,
+    /// The jobs that need not be done, even if they were accepted.
+    optional: BTreeSet<JobId>,
     latest: Lists,
     /// The lists before the first probe. Stopping a worker after that is not a fair fault.
     drained: Option<Lists>,
@@ -99,8 +105,8 @@ pub(super) fn listing(lines: &[String]) -> Output {
 }
 
 impl Ledger {
-    pub(super) fn of(entries: &[Entry]) -> Self {
-        let mut ledger = Self::default();
+    pub(super) fn of(entries: &[Entry], is_unique: bool) -> Self {
+        let mut ledger = Self { is_unique, ..Self::default() };
         for entry in entries {
             ledger.record(&entry.input, output(entry));
         }
@@ -118,7 +124,8 @@ impl Ledger {
         let listed = JobId::find(listed.as_bytes());
         match (operation.function(), job_of(operation), output) {
             (SUBMIT, Some(job), _) => {
-                *self.submitted.entry(job).or_default() += 1;
+                let runs = self.submitted.entry(job).or_default();
+                *runs = if self.is_unique { 1 } else { *runs + 1 };
                 if output.is_some() {
                     self.accepted.insert(job);
                 }
@@ -135,6 +142,8 @@ impl Ledger {
             }
             (DONE, _, Some(_)) => {
                 self.is_overdue = operation.field(OVERDUE) == true;
+                self.optional =
+                    JobId::find(operation.field(OPTIONAL).to_string().as_bytes()).collect();
                 self.latest.done.clear();
                 for job in listed {
                     *self.latest.done.entry(job).or_default() += 1;
@@ -146,13 +155,25 @@ impl Ledger {
     }
 
     /// The accepted jobs that are on neither list, apart from probes.
-    fn open(&self, lists: &Lists) -> Vec<JobId> {
+    fn unlisted(&self, lists: &Lists) -> Vec<JobId> {
         let is_listed = |job: &JobId| lists.done.contains_key(job) || lists.failed.contains(job);
         self.accepted
             .iter()
             .copied()
             .filter(|job| job.round().is_none() && !is_listed(job))
             .collect()
+    }
+
+    /// The unlisted jobs that must be done.
+    fn open(&self, lists: &Lists) -> Vec<JobId> {
+        let mut jobs = self.unlisted(lists);
+        jobs.retain(|job| !self.optional.contains(job));
+        jobs
+    }
+
+    /// The number of accepted jobs that are not done, and need not be.
+    pub(super) fn excused_losses(&self) -> u64 {
+        self.unlisted(&self.latest).len() as u64 - self.open_count()
     }
 
     /// The jobs that are done more often than they were submitted.
@@ -193,18 +214,16 @@ impl Ledger {
         !self.latest.done.is_empty()
     }
 
-    /// The numbers of duplicated and of lost jobs that `delivery` allows.
-    pub(super) fn allowed(&self, delivery: Delivery) -> (u64, u64) {
-        let Some(drained) = &self.drained else { return (0, 0) };
-        match delivery {
-            Delivery::ExactlyOnce => (0, 0),
-            Delivery::AtLeastOnce => (self.duplicated(drained).len() as u64, 0),
-            Delivery::AtMostOnce => (0, self.open_count()),
-        }
+    /// The jobs that were duplicated before the first probe.
+    pub(super) fn duplicates(&self) -> Vec<JobId> {
+        self.drained.as_ref().map(|drained| self.duplicated(drained)).unwrap_or_default()
     }
 
     /// The problems that are certain by now, each with its jobs.
-    pub(super) fn problems(&self, delivery: Delivery) -> Vec<(Problem, Vec<JobId>)> {
+    pub(super) fn problems(
+        &self,
+        may_repeat: impl Fn(JobId) -> bool,
+    ) -> Vec<(Problem, Vec<JobId>)> {
         let Some(drained) = &self.drained else { return Vec::new() };
         let mut problems = Vec::new();
         if self.is_overdue && self.served(self.round).is_none() {
@@ -215,7 +234,7 @@ impl Ledger {
         }
 
         // A job only counts as lost once a probe has shown that the workers are alive.
-        if delivery != Delivery::AtMostOnce && self.served(0).is_some() {
+        if self.served(0).is_some() {
             let lost = self.open(&self.latest);
             let mut late = self.open(drained);
             late.retain(|job| !lost.contains(job));
@@ -226,9 +245,9 @@ impl Ledger {
             problems.push((Problem::Late, late));
         }
 
-        if delivery != Delivery::AtLeastOnce {
-            problems.push((Problem::Duplicated, self.duplicated(drained)));
-        }
+        let mut duplicates = self.duplicates();
+        duplicates.retain(|job| !may_repeat(*job));
+        problems.push((Problem::Duplicated, duplicates));
 
         let both = drained.failed.iter().filter(|job| drained.done.contains_key(job));
         problems.push((Problem::Misreported, both.copied().collect()));

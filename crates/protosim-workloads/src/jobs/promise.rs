@@ -2,7 +2,7 @@
 //!
 //! `Jobs` is the checked form of `[workload.jobs]`, and all runs share it. Its `delivery` decides
 //! whether a lost or a repeated job is a violation. A job counts as *accepted* once the user's
-//! `submit` command has exited with 0.
+//! `submit` has succeeded.
 
 use std::sync::Arc;
 
@@ -18,24 +18,27 @@ pub(super) const NAME: &str = "jobs";
 pub(super) const JOB_ID: &str = "{id}";
 
 /// How often a job that was accepted must be done.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[expect(clippy::enum_variant_names, reason = "the standard terms")]
 pub(super) enum Delivery {
     /// It is neither lost nor done twice.
-    #[default]
     ExactlyOnce,
-    /// It may be done twice.
+    /// It may be done twice after a fault, an error or a long run.
     AtLeastOnce,
-    /// It may be lost.
+    /// It may be lost after a fault or an error.
     AtMostOnce,
 }
 
-/// The workload. Its clients have the commands `submit` and `done`, and perhaps others.
+/// The workload. Its clients have the user's commands, under the names of their keys.
 #[derive(Debug)]
 pub(super) struct Jobs {
     pub(super) config: Arc<Config>,
     pub(super) delivery: Delivery,
+    /// Whether a job must run only once, however often its ID is submitted.
+    pub(super) is_unique: bool,
+    /// How often the queue retries a job that fails.
+    pub(super) retries: u32,
     /// The servers that must each be able to do a job alone.
     pub(super) workers: NodeSet,
     /// How long jobs may take without faults.
@@ -49,7 +52,7 @@ impl Jobs {
         self.within.times((job_count / u64::from(self.config.load.requests)).max(1))
     }
 
-    /// Whether the test has the optional command with this key.
+    /// Whether the test has a command with this key.
     pub(super) fn has_command(&self, key: &str) -> bool {
         self.config.machines.iter().any(|machine| machine.commands.contains_key(key))
     }

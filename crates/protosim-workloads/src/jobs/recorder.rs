@@ -4,12 +4,16 @@
 //! worker took a job. The simulation calls this recorder as things happen, and the workload reads
 //! it between steps.
 
-use protosim_cluster::machine::{Event, HttpRequest};
+use std::collections::BTreeMap;
+
+use protosim_cluster::machine::{Event, HttpRequest, output};
 use protosim_cluster::observer::{Alert, Observer, PacketStage, RunEvent};
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
+use protosim_engine::faults::JobFailure;
 
 use super::id::JobId;
 use super::ledger::SUBMIT;
+use super::printed::Printed;
 use super::signature::LoggedError;
 use super::trail::Trail;
 
@@ -20,6 +24,11 @@ pub(super) struct ProbeDone(pub(super) JobId);
 #[derive(Clone, Debug)]
 pub(super) struct JobRecorder {
     pub(super) trail: Trail,
+    pub(super) printed: Printed,
+    /// Each attempt that a `fail-job` has struck.
+    pub(super) failed_attempts: Vec<(JobId, JobFailure)>,
+    /// When a machine has first logged an error, or started a program again.
+    pub(super) troubled: BTreeMap<NodeIndex, Time>,
     /// A probe that is done, and whose worker still runs.
     pub(super) finished_probe: Option<JobId>,
     workers: NodeSet,
@@ -29,7 +38,15 @@ pub(super) struct JobRecorder {
 
 impl JobRecorder {
     pub(super) fn new(workers: NodeSet) -> Self {
-        Self { trail: Trail::default(), finished_probe: None, workers, is_listing: false }
+        Self {
+            trail: Trail::default(),
+            printed: Printed::default(),
+            failed_attempts: Vec::new(),
+            troubled: BTreeMap::new(),
+            finished_probe: None,
+            workers,
+            is_listing: false,
+        }
     }
 
     /// Looks for jobs in a packet, or in a log line if there is no receiver.
@@ -46,6 +63,16 @@ impl JobRecorder {
         if let Event::Logged(line) = event {
             self.follow(now, node, None, line.as_bytes());
             self.trail.errors.extend(LoggedError::of(now, node, line));
+            self.printed.read(now, line);
+            if output::is_error(line) {
+                self.troubled.entry(node).or_insert(now);
+            }
+        } else if let Event::Started(_) = event {
+            self.troubled.entry(node).or_insert(now);
+        } else if let Event::JobStarted(job) = event {
+            self.follow(now, node, None, format!("start {job}").as_bytes());
+        } else if let Event::JobFailed(job, how) = event {
+            self.failed_attempts.extend(JobId::parse(job).map(|job| (job, *how)));
         } else if let Event::HttpRequest(HttpRequest {
             sender: Some(sender),
             is_encrypted: true,

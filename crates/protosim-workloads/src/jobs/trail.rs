@@ -7,7 +7,7 @@
 //! failure its timeline and the fault by which it is grouped. A job with a `round` is one of those
 //! that test the workers after the faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use protosim_cluster::config::{Config, FaultKind};
@@ -23,6 +23,10 @@ use super::signature::LoggedError;
 
 /// The most sightings of a job. Its first and its last ones are kept.
 const KEPT: usize = 24;
+
+/// The source of a fault's line in a timeline.
+const FAULT: &str = "FAULT";
+const FAULTS_AT_EACH_END: usize = 3;
 
 /// An equal sighting within this time is dropped.
 const REPETITION: Span = Span::from_secs(1);
@@ -59,6 +63,10 @@ struct Incident {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Trail {
     sightings: BTreeMap<JobId, Vec<Sighting>>,
+    /// The machines of all sightings of each job, even of those that are not kept.
+    witnesses: BTreeMap<JobId, NodeSet>,
+    /// The jobs that were submitted more than once.
+    resubmitted: BTreeSet<JobId>,
     /// Each UUID so far, and its job if it has one.
     uuids: BTreeMap<Vec<u8>, Option<JobId>>,
     incidents: Vec<Incident>,
@@ -75,7 +83,30 @@ impl Sighting {
 
 impl Trail {
     pub(crate) fn submit(&mut self, job: JobId) {
+        if self.sightings.contains_key(&job) {
+            self.resubmitted.insert(job);
+        }
         self.sightings.entry(job).or_default();
+    }
+
+    /// The jobs that were submitted.
+    pub(super) fn jobs(&self) -> impl Iterator<Item = JobId> {
+        self.sightings.keys().copied()
+    }
+
+    pub(super) fn is_resubmitted(&self, job: JobId) -> bool {
+        self.resubmitted.contains(&job)
+    }
+
+    /// The machines that have sent, received or logged the ID of a job.
+    pub(super) fn witnesses(&self, job: JobId) -> NodeSet {
+        self.witnesses.get(&job).copied().unwrap_or(NodeSet::EMPTY)
+    }
+
+    /// The kinds and the machines of the faults that have begun by this time.
+    pub(super) fn faults_until(&self, time: Time) -> impl Iterator<Item = (FaultKind, NodeSet)> {
+        let begun = self.incidents.iter().filter(move |incident| incident.begin <= time);
+        begun.filter_map(|incident| Some((FaultKind::of(&incident.fault)?, incident.nodes)))
     }
 
     /// Reads the data of a packet, or a log line if there is no receiver.
@@ -100,6 +131,8 @@ impl Trail {
         }
 
         for (job, names) in names {
+            let witnesses = self.witnesses(job).union(to.into_iter().chain([from]).collect());
+            self.witnesses.insert(job, witnesses);
             let text = excerpt(data, &names);
             let all = self.sightings.entry(job).or_default();
             let mut recent = all.iter_mut().rev().take_while(|seen| at.since(seen.at) < REPETITION);
@@ -200,13 +233,13 @@ impl Trail {
             if begin < end && *end < Time::MAX {
                 line += &format!(", for {}", format::seconds(end.since(*begin)));
             }
-            TimedLine::new(*begin, Some("FAULT".to_owned()), line)
+            TimedLine::new(*begin, Some(FAULT.to_owned()), line)
         });
 
         let mut events: Vec<_> = seen.chain(faults).collect();
         events.sort_by_key(|event| event.at_ns);
         let title = Some(format!("Timeline of job {job}"));
-        let mut parts = vec![Part::Timeline { title, events }];
+        let mut parts = vec![Part::Timeline { title, events: fold_faults(&events) }];
         if self.of(job).len() == KEPT {
             parts.push(Part::prose("Some intermediate steps may be omitted."));
         } else if self.of(job).is_empty() {
@@ -214,6 +247,24 @@ impl Trail {
         }
         parts
     }
+}
+
+/// Keeps only both ends of each long series of faults, which would bury the steps of the job.
+fn fold_faults(events: &[TimedLine]) -> Vec<TimedLine> {
+    let is_fault = |event: &TimedLine| event.source.as_deref() == Some(FAULT);
+    let mut kept = Vec::new();
+    for series in events.chunk_by(|first, second| is_fault(first) && is_fault(second)) {
+        let omitted = series.len().saturating_sub(2 * FAULTS_AT_EACH_END);
+        if omitted < 2 {
+            kept.extend_from_slice(series);
+            continue;
+        }
+        let (start, rest) = series.split_at(FAULTS_AT_EACH_END);
+        kept.extend_from_slice(start);
+        kept.push(TimedLine { text: format!("and {omitted} more"), ..rest[0].clone() });
+        kept.extend_from_slice(&rest[omitted..]);
+    }
+    kept
 }
 
 /// The UUIDs in some data, with or without their hyphens.
@@ -231,6 +282,17 @@ fn uuids(data: &[u8]) -> impl Iterator<Item = &[u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn long_series_of_faults_keeps_both_ends() {
+        let line = |number: u8| {
+            let source = if number == 10 { "worker" } else { FAULT };
+            TimedLine::new(Time::ZERO, Some(source.to_owned()), number.to_string())
+        };
+        let folded = fold_faults(&Vec::from_iter((0..13).map(line)));
+        let texts = Vec::from_iter(folded.iter().map(|line| line.text.as_str()));
+        assert_eq!(texts.join(", "), "0, 1, 2, and 4 more, 7, 8, 9, 10, 11, 12");
+    }
 
     #[test]
     fn only_the_packet_with_the_job_counts_as_dropped() {

@@ -13,8 +13,9 @@ use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Excuse, Finding, FindingKind, Part, Reservations};
 
+use super::excuses::Excuses;
 use super::id::JobId;
-use super::ledger::{FAILED, Ledger, Problem, STATE, SUBMIT, about};
+use super::ledger::{DONE, FAILED, Ledger, Problem, STATE, SUBMIT, about};
 use super::promise::{Delivery, Jobs};
 use super::signature::Evidence;
 use super::trail::Trail;
@@ -24,7 +25,7 @@ const LISTED: usize = 6;
 
 /// Violated when an accepted job is neither done nor failed, although later jobs are done.
 pub(super) const NO_LOSS: &str = "no-lost-jobs";
-/// Violated when a job is done more than once.
+/// Violated when a job is done more than once, and nothing excuses that.
 pub(super) const NO_DUPLICATE: &str = "no-duplicate-jobs";
 /// Violated when a job is done, but is listed as failed.
 const ACCURATE_STATUS: &str = "accurate-job-status";
@@ -34,9 +35,18 @@ const COMPLETION: &str = "jobs-complete";
 impl Jobs {
     /// The properties that the promised delivery implies.
     pub(super) fn properties(&self) -> Vec<Property> {
+        let (no_loss, no_duplicate) = match self.delivery {
+            Delivery::ExactlyOnce => ("No accepted job is lost", "No job is done twice"),
+            Delivery::AtLeastOnce => {
+                ("No accepted job is lost", "No job is done twice without a reason")
+            }
+            Delivery::AtMostOnce => {
+                ("No accepted job is lost without a reason", "No job is done twice")
+            }
+        };
         let all = [
-            (self.delivery != Delivery::AtMostOnce, NO_LOSS, "No accepted job is lost"),
-            (self.delivery != Delivery::AtLeastOnce, NO_DUPLICATE, "No job is done twice"),
+            (true, NO_LOSS, no_loss),
+            (true, NO_DUPLICATE, no_duplicate),
             (self.has_command(FAILED), ACCURATE_STATUS, "No finished job is listed as failed"),
             (true, COMPLETION, "Workers take new jobs after the faults stop"),
         ];
@@ -44,25 +54,63 @@ impl Jobs {
         checked.map(|(_, name, meaning)| Property::new(name, meaning, Checked::AtEnd)).collect()
     }
 
-    /// The duplicates and losses that the promised delivery allows.
-    pub(super) fn reservations(&self, history: &History) -> Reservations {
-        let (duplicated, lost) = Ledger::of(&history.entries).allowed(self.delivery);
+    /// What the settings allow, and what they leave untested.
+    pub(super) fn excuses_in_words(&self) -> Vec<String> {
+        let all = [
+            (
+                self.delivery == Delivery::AtLeastOnce,
+                "A job may run twice if a fault or an error has touched it (`at-least-once`).",
+            ),
+            (
+                self.delivery == Delivery::AtMostOnce,
+                "A job may be lost if a fault or an error has touched it (`at-most-once`).",
+            ),
+            (self.retries == 0, "A job that raises or hangs need not be retried (`retries = 0`)."),
+            (self.has_command(FAILED), "A job may be missing if `failed` lists it."),
+            (!self.is_unique, "Only new IDs are submitted (`unique = false`)."),
+        ];
+        all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+    }
+
+    pub(super) fn ledger(&self, entries: &[Entry]) -> Ledger {
+        Ledger::of(entries, self.is_unique)
+    }
+
+    /// The duplicates and losses that the test has allowed.
+    pub(super) fn reservations(&self, history: &History, excuses: Excuses<'_>) -> Reservations {
+        let ledger = self.ledger(&history.entries);
         let mut reservations = Reservations::default();
-        for (kind, event, delivery, times) in [
-            ("duplicate job", "the workers repeated a job", "at-least-once", duplicated),
-            ("lost job", "the workers missed a job", "at-most-once", lost),
-        ] {
-            let detail = format!("as `{delivery}` allows");
-            reservations.excuse(Excuse { kind: kind.into(), event: event.into(), detail, times });
-        }
+        reservations.excuse(Excuse {
+            kind: "duplicate job".to_owned(),
+            event: "the workers repeated a job".to_owned(),
+            detail: "as `at-least-once` allows".to_owned(),
+            times: ledger.duplicates().iter().filter(|job| excuses.may_repeat(**job)).count()
+                as u64,
+        });
+        let detail = match self.delivery {
+            Delivery::AtMostOnce => "as `at-most-once` allows",
+            Delivery::ExactlyOnce | Delivery::AtLeastOnce => "after its last attempt had failed",
+        };
+        reservations.excuse(Excuse {
+            kind: "lost job".to_owned(),
+            event: "the workers missed a job".to_owned(),
+            detail: detail.to_owned(),
+            times: ledger.excused_losses(),
+        });
         reservations
     }
 
     /// One finding for each signature, with the trace of its first job.
-    pub(super) fn findings(&self, history: &History, trail: &Trail) -> Vec<Finding> {
-        let ledger = Ledger::of(&history.entries);
+    pub(super) fn findings(
+        &self,
+        history: &History,
+        trail: &Trail,
+        excuses: Excuses<'_>,
+    ) -> Vec<Finding> {
+        let ledger = self.ledger(&history.entries);
+        let problems = ledger.problems(|job| excuses.may_repeat(job));
         let mut findings = Vec::new();
-        for (mut finding, jobs) in self.by_signature(&ledger, history, trail) {
+        for (mut finding, jobs) in self.by_signature(problems, history, trail) {
             if jobs.len() > 1 {
                 let others: Vec<_> = jobs[1..].iter().take(LISTED).map(JobId::to_string).collect();
                 let more = if jobs.len() > LISTED + 1 { " and more" } else { "" };
@@ -70,36 +118,60 @@ impl Jobs {
                     &format!(" The same goes for {}{more}.", others.join(", "));
             }
             if !ledger.has_results() {
-                finding.message.push(Part::prose(
-                    "`done` did not list any jobs. If that also happens without faults, check that \
-                     it prints the `{id}` of each finished job.",
-                ));
+                finding.message.push(Part::prose(self.hint_without_results()));
             }
             finding.message.extend(trail.timeline(jobs[0], &self.config));
             if let Some(state) = state_output(history, jobs[0]) {
                 let state = if state.trim().is_empty() { "(no output)" } else { state };
                 finding.message.extend([Part::prose("Its state"), Part::log(state.lines())]);
             }
-            if finding.property == NO_LOSS && !self.has_command(FAILED) {
-                finding.message.push(Part::prose(
-                    "If the queue gave up on purpose, for example after its last retry, list such \
-                     jobs with the key `failed`.",
-                ));
-            }
+            finding.message.extend(self.hint(finding.property, jobs[0], trail).map(Part::prose));
             findings.push(finding);
         }
         findings
     }
 
+    fn hint_without_results(&self) -> &'static str {
+        if self.has_command(DONE) {
+            "`done` did not list any jobs. If that also happens without faults, check that it \
+             prints the `{id}` of each finished job."
+        } else {
+            "No worker printed `done ID`. If that also happens without faults, let each job print \
+             that line, or call `protosim_job.run(id)`."
+        }
+    }
+
+    /// Says why the test does not allow what has happened to a job, or how it could.
+    fn hint(&self, property: &str, job: JobId, trail: &Trail) -> Option<&'static str> {
+        Some(match (property, self.delivery) {
+            (NO_DUPLICATE, _) if self.is_unique && trail.is_resubmitted(job) => {
+                "Its ID was submitted more than once, and `unique` says that it must run only once."
+            }
+            (NO_DUPLICATE, Delivery::AtLeastOnce) => {
+                "`at-least-once` does not excuse this: no fault or error has touched the job, its \
+                 worker or its broker."
+            }
+            (NO_LOSS, Delivery::AtMostOnce) => {
+                "`at-most-once` does not excuse this: no fault or error has touched the job, its \
+                 worker or its broker."
+            }
+            (NO_LOSS, _) if !self.has_command(FAILED) => {
+                "If the queue gave up on purpose, for example after its last retry, print \
+                 `abandoned ID`, or list such jobs with the key `failed`."
+            }
+            _ => return None,
+        })
+    }
+
     /// The findings, each with its jobs. Two jobs of one run may be lost to different bugs.
     fn by_signature(
         &self,
-        ledger: &Ledger,
+        problems: Vec<(Problem, Vec<JobId>)>,
         history: &History,
         trail: &Trail,
     ) -> Vec<(Finding, Vec<JobId>)> {
         let mut groups = Vec::<(Finding, Vec<JobId>)>::new();
-        for (problem, jobs) in ledger.problems(self.delivery) {
+        for (problem, jobs) in problems {
             for job in jobs {
                 let finding = self.describe(problem, job, history, trail);
                 match groups.iter_mut().find(|(other, _)| other.signature() == finding.signature())
@@ -146,7 +218,7 @@ impl Jobs {
     fn describe(&self, problem: Problem, job: JobId, history: &History, trail: &Trail) -> Finding {
         use FindingKind::{NoProgress, Safety};
         let config = &*self.config;
-        let within = self.time_for(Ledger::of(&history.entries).job_count());
+        let within = self.time_for(self.ledger(&history.entries).job_count());
         let place = self.place(problem, job, history, trail);
         let is_accepted =
             |entry: &&Entry| entry.input == about(SUBMIT, job) && output(entry).is_some();

@@ -24,6 +24,7 @@ mod coordinator;
 mod dump;
 mod floor;
 mod journal;
+mod preset;
 mod recorder;
 mod replies;
 mod report;

@@ -19,6 +19,7 @@ use regex::Regex;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::preset::{Preset, fill_in};
 use super::settings::{BACKUP, Durability, NAME, RESTORE, ROUND, SERVER, SHELL, Store, Transport};
 use super::templates::{Annotation, Batch, Group, ReplyPromise, SequenceId, Template, Templates};
 use super::workload::StoreWorkload;
@@ -79,6 +80,9 @@ const BULK_COMMANDS: u32 = 2_000;
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct StoreTable {
+    /// `redis` or `postgres`: takes the `driver`, the `templates`, the `domains` and the `dump` for
+    /// that protocol. Your own entries replace those with the same name.
+    preset: Option<Text>,
     /// A built-in client: `redis`, `postgres`, `etcd`, `http` or `lines`, followed by its options.
     driver: Option<Text>,
     /// Your own client: it reads commands as lines of JSON, and writes their outcomes.
@@ -88,6 +92,7 @@ struct StoreTable {
     /// Groups of commands with choices such as `{a|b}`, one on each line. `{id}` names the objects
     /// of a sequence. Without a `driver` or a `client`, they are commands for the shell. A line may
     /// begin with `@unique`, `@increasing`, `@barrier` or `@bulk`.
+    #[serde(default)]
     templates: Table,
     /// Choices that several templates share, such as `v = "1|2|x"` for `{v}`.
     #[serde(default)]
@@ -112,11 +117,29 @@ struct StoreTable {
     restore: Option<Text>,
     /// How long a client may take to answer before it is restarted. Defaults to 10 times `timeout`.
     request_timeout: Option<Spanned<Span>>,
+    /// The least value of `settle` that the preset needs.
+    #[serde(skip)]
+    settle: Span,
     #[serde(skip)]
     installed: OnceLock<Installed>,
 }
 
 impl WorkloadTable for StoreTable {
+    fn complete(&mut self) -> Result<()> {
+        let Some(key) = &self.preset else { return Ok(()) };
+        let preset = Preset::named(key)?;
+        let text = |value| Text::new(key.span(), value);
+        if self.client.is_none() {
+            self.driver.get_or_insert_with(|| text(preset.driver));
+        }
+        self.settle = preset.settle;
+        self.mask.extend(preset.mask.into_iter().map(text));
+        fill_in(&mut self.dump, preset.dump, key);
+        fill_in(&mut self.domains, preset.domains, key);
+        fill_in(&mut self.templates, preset.templates, key);
+        Ok(())
+    }
+
     fn prepare(&self, builder: &mut Builder<'_>, clients: &Clients) -> Result<()> {
         self.refuse_useless_keys(builder, clients)?;
         let Some(key) = &self.driver else { return Ok(()) };
@@ -137,6 +160,7 @@ impl WorkloadTable for StoreTable {
             }
             Some(words) => builder.select(words.get_ref())?,
         };
+        builder.load.settle = builder.load.settle.max(self.settle);
         let store = self.store(builder)?;
 
         let load = &mut builder.load;
@@ -202,7 +226,9 @@ impl StoreTable {
         }
         builder.refuse_fault_tuning("the store workload draws its own faults")?;
         let Some(first_group) = self.templates.keys().next() else {
-            return clients.refuse("`templates` is empty");
+            return clients.refuse(
+                Diagnostic::new("there are no commands").hint("add `templates`, or a `preset`"),
+            );
         };
         without_effect(
             "duration",

@@ -48,10 +48,6 @@ struct SuiteTable {
     targeted: Option<Spanned<bool>>,
     /// How long the suite may keep running after the faults stop. Defaults to 5m.
     within: Option<Spanned<Span>>,
-    /// Whether the command may resume a saved process. Until it first uses the network or waits,
-    /// most seeds give it the same random numbers and the same schedule.
-    #[serde(default)]
-    warm_start: bool,
     /// Records the suite's HTTP requests, then races and interrupts them to find race conditions.
     races: Option<Spanned<bool>>,
     /// For `races`: a command that prints the application's data, with one record on each line.
@@ -170,7 +166,6 @@ impl SuiteTable {
             web::install(client);
             web::enable(&mut program);
         }
-        client.starts_warm = self.warm_start;
         client.agent_host = Some(CONTROL_HOST);
         client.commands.insert(COMMAND.to_owned(), Arc::new(program));
         Ok(())

@@ -23,7 +23,9 @@ use crate::config::{Config, Date, FaultMix, MachineConfig};
 use crate::dns::Zone;
 use crate::experiment::Proxy;
 use crate::http_faults::HttpFaults;
+use crate::job_faults::JobFaults;
 use crate::machine::provision;
+use crate::property_names::is_shallow;
 use crate::round_trips::RoundTripTracker;
 use crate::scenario::Keeps;
 use crate::suspicion::{WarningSign, Watchlist};
@@ -58,6 +60,10 @@ pub(crate) struct RunContext {
     pub(crate) wait_max: Option<Span>,
     /// Whether the run may skip work that an earlier one has done with the same inputs.
     pub(crate) may_reuse: bool,
+    /// Whether the run goes on after a [shallow](is_shallow) failure.
+    pub(crate) looks_deeper: bool,
+    /// The only property that matters in this run, as in a trial of the shrinker.
+    pub(crate) sole_property: Option<&'static str>,
     /// The code locations for which the triggers of the scenario wait.
     pub(crate) failpoints: Vec<&'static str>,
     /// Set in the runs of an experiment.
@@ -75,6 +81,7 @@ pub(crate) struct RunContext {
     /// The records and the active faults of the name server.
     pub(crate) zone: RefCell<Zone>,
     pub(crate) http_faults: RefCell<HttpFaults>,
+    pub(crate) job_faults: RefCell<JobFaults>,
     /// Follows all connections, in as much detail as this world needs.
     pub(crate) traffic: RefCell<Traffic>,
     /// Groups the exchanges into round trips, unless nothing in this world needs that.
@@ -109,6 +116,9 @@ impl RunContext {
             uptime_offset: Span::ZERO,
             skipped: Cell::default(),
             http_faults: RefCell::default(),
+            job_faults: RefCell::default(),
+            looks_deeper: false,
+            sole_property: None,
             splits_segments: false,
             keeps: Keeps::default(),
             mutation: None,
@@ -143,6 +153,7 @@ impl RunContext {
     ) {
         self.zone.borrow_mut().fault_begins(now, fault, nodes, id);
         self.http_faults.borrow_mut().fault_begins(fault, nodes, id);
+        self.job_faults.borrow_mut().fault_begins(fault, nodes, id);
         let skip = time_skip::length(fault, self.wall_clock(EPOCH.plus(now.since(Time::ZERO))));
         self.skipped.update(|skipped| skipped.plus(skip));
     }
@@ -151,6 +162,12 @@ impl RunContext {
     pub(crate) fn faults_end(&self, id: Option<FaultId>) {
         self.zone.borrow_mut().faults_end(id);
         self.http_faults.borrow_mut().faults_end(id);
+        self.job_faults.borrow_mut().faults_end(id);
+    }
+
+    /// Whether the world goes on after a violation of this property.
+    pub(crate) fn goes_on_after(&self, property: &str) -> bool {
+        self.looks_deeper && is_shallow(property) && self.sole_property != Some(property)
     }
 
     /// Whether this world would repeat. It would not after a new spin loop, which a timer finds,

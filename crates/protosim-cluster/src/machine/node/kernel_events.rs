@@ -153,6 +153,9 @@ impl Node {
         {
             return;
         }
+        if self.run_context.config.load.background.is_some() && self.on_job_line(&text) {
+            return;
+        }
         let Self { machine, agents, .. } = self;
         let config = &machine.supervisor.config;
         if config.is_client()

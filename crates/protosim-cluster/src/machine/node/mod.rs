@@ -15,6 +15,7 @@ mod bridge;
 mod command;
 mod context;
 mod idle;
+mod job;
 mod kernel_events;
 mod mock;
 mod network;

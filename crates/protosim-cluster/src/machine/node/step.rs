@@ -67,9 +67,6 @@ impl Process for Node {
         // The machine's clock continues from the end of the cluster's boot.
         let uptime_at_boot =
             UPTIME.plus(node.run_context.age).plus(node.run_context.uptime_offset).as_ns();
-        let mut clocks = node.machine.kernel.clocks();
-        clocks.advance(uptime_at_boot.saturating_sub(clocks.monotonic));
-        node.machine.supervisor.plan_warm_starts(boot.seed, clocks);
         Self { began: boot.now, booted_at: boot.now, uptime_at_boot, ..node }
     }
 

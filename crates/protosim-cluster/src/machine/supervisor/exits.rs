@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use protosim_engine::engine::Span;
 use protosim_engine::run::{Description, FindingKind, Part};
 use protosim_kernel::{Exit, Job, Machine, Signal};
 
@@ -15,7 +16,7 @@ use super::{AFTER_KILL, CRASH_LOOP, Goal, Purpose, ServiceFailure, Stage, Superv
 use crate::config::{Program, Restart};
 use crate::machine::event::Event;
 use crate::machine::output::{self, Tail};
-use crate::property_names::{NO_CRASH, SETUP};
+use crate::property_names::{NO_CRASH, SETUP, is_shallow};
 
 const SIGABRT: Signal = Signal(6);
 const SIGKILL: Signal = Signal(9);
@@ -105,16 +106,8 @@ impl Supervisor {
             Purpose::Service(_) if self.completes_container(is_success) => {
                 self.events.push(Event::Ready);
             }
-            Purpose::Service(_) if self.may_restart(&task, is_success) || self.is_catching_up() => {
-                self.was_excused |= self.is_catching_up();
-                self.count_excused_exit(now, exit);
-                self.awaits_ready_line |= task.has_logged_ready;
-                let stage = std::mem::replace(&mut self.stage, Stage::Stopped);
-                self.wait_until = Some(now + self.backoff.on_exit(now).as_ns());
-                if !is_success {
-                    self.backoff.on_failure(now, stage);
-                    self.count_failure(ServiceFailure { exit, cause: death.cause });
-                }
+            Purpose::Service(_) => {
+                self.on_service_exit(now, &task, exit, &death);
                 self.last_exit = Some((task, exit));
             }
             Purpose::Stopping if self.config.grace.is_some() => {
@@ -126,12 +119,56 @@ impl Supervisor {
                 return Some(Exited { purpose, program, exit, tail });
             }
             Purpose::Setup => self.fail(FindingKind::Panic, SETUP, &death, Vec::new()),
-            Purpose::Service(_) => {
-                let hint = self.exit_hint(is_success, now);
-                self.fail(FindingKind::Panic, NO_CRASH, &death, vec![Part::prose(hint)]);
-            }
         }
         None
+    }
+
+    /// Plans the next start of a service. Its exit is a violation unless a restart policy covers it.
+    fn on_service_exit(&mut self, now: u64, task: &Task, exit: Exit, death: &Death<'_>) {
+        let is_success = exit == Exit::Code(0);
+        let delay = match self.restart_delay(now, task, is_success) {
+            Ok(delay) => {
+                self.was_excused |= self.is_catching_up();
+                self.count_excused_exit(now, exit);
+                delay
+            }
+            Err(hint) => {
+                self.fail(FindingKind::Panic, NO_CRASH, death, vec![Part::prose(hint)]);
+                if self.has_failed {
+                    return;
+                }
+                CRASH_LOOP
+            }
+        };
+        self.awaits_ready_line |= task.has_logged_ready;
+        let stage = std::mem::replace(&mut self.stage, Stage::Stopped);
+        self.wait_until = Some(now + delay.as_ns());
+        if !is_success {
+            // Fewer restarts would save the service from the limit of its init system.
+            if self.start_limit.is_none() {
+                self.backoff.on_failure(now, stage);
+            }
+            self.count_failure(ServiceFailure { exit, cause: death.cause.clone() });
+        }
+    }
+
+    /// The time until a service that has exited starts again, or a hint about why it does not.
+    fn restart_delay(
+        &mut self,
+        now: u64,
+        task: &Task,
+        is_success: bool,
+    ) -> Result<Span, &'static str> {
+        let started = self.backoff.last_start;
+        let is_retried =
+            self.start_limit.as_ref().is_some_and(|limit| limit.retries_any_exit(started, now));
+        if !self.may_restart(task, is_success) && !is_retried && !self.is_catching_up() {
+            return Err(self.exit_hint(is_success, now));
+        }
+        match &mut self.start_limit {
+            Some(limit) => limit.on_exit(started, now),
+            None => Ok(self.backoff.on_exit(now)),
+        }
     }
 
     fn may_restart(&self, task: &Task, is_success: bool) -> bool {
@@ -184,7 +221,7 @@ impl Supervisor {
         if self.config.ready.handshake.is_some() {
             ""
         } else if let Restart::OnFailure(_) = self.config.restart {
-            "With `restart = \"on-failure\"`, a program that exits with 0 stays down."
+            "With this `restart` policy, a program that exits with 0 stays down."
         } else if let Some(hint) =
             self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.exit_hint(is_success, is_early))
         {
@@ -199,7 +236,7 @@ impl Supervisor {
         }
     }
 
-    /// Judges the crash of any process of a job. Returns whether it ends the run.
+    /// Judges the crash of any process of a job. Returns whether it is a violation.
     pub(crate) fn on_crash(&mut self, now: u64, crash: Crash) -> bool {
         let Crash { job, program, has_parent, signal, backtrace } = crash;
         if has_parent && self.config.children_may_crash {
@@ -240,6 +277,10 @@ impl Supervisor {
         };
         let stack = Part::Stack { title: format!("Stack trace of {program}:"), frames: backtrace };
         self.fail(FindingKind::Panic, NO_CRASH, &death, vec![stack, Part::prose(core)]);
+        // If the run goes on, the exit that follows is no second failure.
+        if let Some(task) = self.tasks.get_mut(&job) {
+            task.may_exit = true;
+        }
         true
     }
 
@@ -263,7 +304,14 @@ impl Supervisor {
     }
 
     /// Reports a violation, and starts nothing more. Later ones would only be its consequences.
+    /// But a run that looks deeper goes on after a shallow one.
     pub(super) fn halt(&mut self, violation: Event) {
+        if self.looks_deeper
+            && matches!(&violation, Event::Violated(violation) if is_shallow(violation.property))
+        {
+            self.events.push(violation);
+            return;
+        }
         self.goal = Goal::Idle;
         if !std::mem::replace(&mut self.has_failed, true) {
             self.events.push(violation);

@@ -143,6 +143,7 @@ impl Supervisor {
         self.stops = 0;
         self.catches_up_until = None;
         self.wait_until = None;
+        self.start_limit = self.config.init_system.map(super::StartLimit::new);
         self.on_manual_stop(kernel);
         if let Some(lifecycle) = &mut self.lifecycle {
             lifecycle.lose_power();
@@ -198,7 +199,7 @@ impl Supervisor {
     }
 
     /// The programs that run may exit and panic from now on.
-    pub(super) fn allow_exits(&mut self) {
+    pub(crate) fn allow_exits(&mut self) {
         for task in self.tasks.values_mut() {
             task.may_exit = true;
             task.panic = None;

@@ -5,13 +5,12 @@
 //!
 //! - `startup`: runs the setup, starts the services, and tests readiness.
 //! - `exits`: decides whether an exit or a crash leads to a restart or fails the run.
-//! - `backoff`: delays those restarts.
+//! - `backoff`: delays those restarts. `start_limit` does so for systemd and supervisord.
 //! - `faults`: applies kills, power losses, stalls and disk errors.
 //! - `processes`: kills a single process.
 //! - `container`: adds what a container engine does, such as pauses and health checks.
 //! - `logs`: interprets what programs print.
 //! - `status`: explains why a machine is stuck.
-//! - `warm_starts`: decides which programs may resume a saved start.
 
 mod backoff;
 mod container;
@@ -19,22 +18,23 @@ mod exits;
 mod faults;
 mod logs;
 mod processes;
+mod start_limit;
 mod startup;
 mod status;
-mod warm_starts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protosim_engine::engine::Span;
 use protosim_engine::run::{NOT_SIMULATED, RunningProgram};
-use protosim_kernel::{Exit, Job, WarmStart};
+use protosim_kernel::{Exit, Job};
 
 use self::backoff::RestartBackoff;
 pub use self::exits::Exited;
 pub(crate) use self::exits::{Crash, exit_text};
 pub use self::logs::FACT;
 use self::processes::KilledProcess;
+use self::start_limit::StartLimit;
 pub use self::status::StatusReport;
 use crate::config::{Config, FaultKind, MachineConfig, Program};
 use crate::machine::event::Event;
@@ -133,6 +133,10 @@ pub struct Supervisor {
     /// The cluster's timeout. The delays of probes scale with it.
     timeout: Span,
     backoff: RestartBackoff,
+    /// Replaces the backoff if the user has named an init system.
+    start_limit: Option<StartLimit>,
+    /// Whether a service that has violated a property starts again, so that the run can go on.
+    pub(crate) looks_deeper: bool,
     pub(crate) goal: Goal,
     /// Whether the machine has ever been ready.
     pub(crate) was_ready: bool,
@@ -165,8 +169,6 @@ pub struct Supervisor {
     /// Whether a service that had logged the line of `ready.log` has exited, with no such line since.
     awaits_ready_line: bool,
     is_upgraded: bool,
-    /// The basis of the next warm start. `None` if all starts of this run are cold.
-    next_warm_start: Option<WarmStart>,
     tasks: BTreeMap<Job, Task>,
     /// The number of faults that keep the services stopped.
     stops: u32,
@@ -196,6 +198,8 @@ impl Supervisor {
             .collect();
         Self {
             backoff: RestartBackoff::new(cluster, lifecycle.is_some()),
+            start_limit: config.init_system.map(StartLimit::new),
+            looks_deeper: false,
             lifecycle,
             config,
             timeout: cluster.timeout,
@@ -215,7 +219,6 @@ impl Supervisor {
             stage: Stage::Stopped,
             awaits_ready_line: false,
             is_upgraded: false,
-            next_warm_start: None,
             tasks: BTreeMap::new(),
             stops: 0,
             unsupervised: None,

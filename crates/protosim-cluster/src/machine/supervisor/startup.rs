@@ -170,11 +170,7 @@ impl Supervisor {
     ) -> Option<Job> {
         let contained = self.contained(&program.command, purpose, kernel.hostname());
         let command = contained.as_ref().unwrap_or(&program.command);
-        let started = match self.take_warm_start(purpose, kernel.clocks()) {
-            Some(origin) => kernel.start_warm(command, origin),
-            None => kernel.start(command),
-        };
-        let job = match started {
+        let job = match kernel.start(command) {
             Ok(job) => job,
             Err(error) => {
                 let message =

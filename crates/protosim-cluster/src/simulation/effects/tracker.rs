@@ -335,7 +335,8 @@ fn awaited(fault: &Fault, kind: FaultKind) -> Option<Awaited> {
         | FaultKind::BitRot
         | FaultKind::Partition
         | FaultKind::Delay
-        | FaultKind::Http => None,
+        | FaultKind::Http
+        | FaultKind::Job => None,
     }
 }
 
