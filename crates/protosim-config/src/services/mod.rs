@@ -21,10 +21,13 @@ const URL: &str = r"(?x)
     ^ (?<scheme>[a-z]+) (?:\+\w+)? ://
     (?: (?<user>[\w.-]*) (?::(?<password>[^@]*))? @ )?
     (?<host>[\w.-]+) (?: :(?<port>\d+) )?
-    (?: /(?<database>[\w.-]*|/|%2[fF]) )? (?:\?.*)? $";
+    (?: /(?<database>[\w.-]*|/|%2[fF]) )? (?:\?(?<query>.*))? $";
 
 /// A password becomes a part of a server's configuration, where other characters need escapes.
 const PASSWORD_SYMBOLS: &str = "!*+,-.=_~";
+
+/// The query of a URL that asks for a superuser.
+const SUPERUSER: &str = "superuser";
 
 const LOCALHOST: &str = "localhost";
 
@@ -37,6 +40,8 @@ pub struct KnownService {
     host: String,
     port: u16,
     database: String,
+    /// Whether the user of PostgreSQL bypasses all permissions, and row-level security too.
+    is_superuser: bool,
 }
 
 impl KnownService {
@@ -48,6 +53,7 @@ impl KnownService {
             host: LOCALHOST.to_owned(),
             port: product.port,
             database: product.database.clone(),
+            is_superuser: false,
         }
     }
 
@@ -84,6 +90,8 @@ impl KnownService {
         let variables = &product.image_variables;
         if let Some(user) = environment.get(&variables.user) {
             service.user.clone_from(user);
+            // The official image makes it one.
+            service.is_superuser = product.name == "postgres" && *user != product.user;
         }
         let password = environment.get(&variables.password);
         if let Some(password) = password.or_else(|| environment.get(&variables.root_password))
@@ -144,7 +152,8 @@ impl KnownService {
     /// The complete URL. It has a password only if the server needs one.
     #[must_use]
     pub fn to_url(&self) -> String {
-        self.url(&self.product.schemes[0])
+        let url = self.url(&self.product.schemes[0]);
+        if self.is_superuser { format!("{url}?{SUPERUSER}") } else { url }
     }
 
     fn is_local(&self) -> bool {
@@ -171,6 +180,10 @@ impl KnownService {
             ("port", &self.port.to_string()),
             ("database", &self.database),
             ("vhost", vhost),
+            (
+                "privileges",
+                if self.is_superuser { "SUPERUSER" } else { "CREATEDB CREATEROLE REPLICATION" },
+            ),
         ];
         let values = Values::from(values.map(|(name, value)| (name.to_owned(), value.to_owned())));
         fill(template, &values).expect("a test has filled each text of the table")
@@ -199,6 +212,8 @@ impl FromStr for KnownService {
         let part =
             |name| parts.name(name).map(|part| part.as_str()).filter(|text| !text.is_empty());
         let mut service = Self { host: parts["host"].to_owned(), ..Self::with_defaults(product) };
+        service.is_superuser =
+            part("query").is_some_and(|query| query.split('&').any(|each| each == SUPERUSER));
         if let Some(user) = part("user") {
             user.clone_into(&mut service.user);
         }
@@ -284,7 +299,7 @@ mod tests {
         let environment = map([("POSTGRES_USER", "app"), ("POSTGRES_DB", "shop")]);
         let service = |image| KnownService::of_container(image, &environment, |_| Some(5544));
         let postgis = service("docker.io/postgis/postgis:16").unwrap();
-        assert_eq!(postgis.to_string(), "postgres://app@localhost:5544/shop");
+        assert_eq!(postgis.to_string(), "postgres://app@localhost:5544/shop?superuser");
         assert_eq!(service("shop/postgres-exporter"), None);
     }
 
