@@ -32,6 +32,14 @@ pub enum Report {
         /// The values of the parameters in the request's path.
         #[serde(default)]
         parameters: Vec<String>,
+        /// Whether [`Report::Finished`] will follow.
+        #[serde(default)]
+        goes_on: bool,
+    },
+    /// A server has done the work that follows a response, such as background tasks.
+    Finished {
+        /// The number in its [`Command::Request`].
+        call: usize,
     },
     /// SQLite is about to execute a statement. A server waits for [`Command::Resume`].
     Statement {
@@ -94,6 +102,8 @@ pub enum Command {
         /// The number of the connection.
         connection: u32,
     },
+    /// Make the random number generators of this process draw other numbers.
+    Reseed,
 }
 
 impl Report {

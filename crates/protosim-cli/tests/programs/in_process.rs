@@ -59,6 +59,39 @@ fn read_before_a_transaction_of_sqlite_is_raced_and_one_inside_it_has_no_verdict
         .has(exit::UNKNOWN, &["raced 0 of 1 route: no race could be judged"]);
 }
 
+#[test_kind::needs(flask)]
+fn limit_and_toggle_are_raced_and_seeded_random_numbers_are_noise() {
+    let project = Project::empty("club");
+    project.write("test_club.py", include_str!("in_process/test_club.py"));
+    let test = "$PROTOSIM test --web-races -v -- /usr/bin/python3 -m unittest";
+    let parts = [
+        "POST /lockers #1 (double click): passed",
+        "POST /lockers #1 (at its limit): failed",
+        "Before them, it was sent 3 times",
+        "POST /newsletter #1 (double click): failed",
+        "POST /tickets #1 (double click): passed",
+    ];
+    project.shell(test).has(exit::BAD_HISTORY, &parts);
+    project.shell(&format!("FIXED=1 {test}")).has(exit::OK, &["raced 3 of 3 routes"]);
+}
+
+#[test_kind::needs(fastapi)]
+fn background_task_overlaps_the_next_request() {
+    let project = Project::empty("backups");
+    project.write("test_backups.py", include_str!("in_process/test_backups.py"));
+    let output = project.run("test --web-races -- /usr/bin/python3 -m unittest");
+    output.has(exit::BAD_HISTORY, &["A then B  A 200, B 409", "`counts.total` at 1 instead of 2"]);
+}
+
+#[test_kind::needs(flask, postgres, psycopg2)]
+fn open_transaction_of_a_test_is_named() {
+    let project = Project::empty("shared");
+    project.write("test_visits.py", include_str!("in_process/test_shared_connection.py"));
+    let options = "--web-races --service postgres://app@localhost/app";
+    let output = project.run(&format!("test {options} -- /usr/bin/python3 -m unittest"));
+    output.has(exit::UNKNOWN, &["inside an open transaction of their test"]);
+}
+
 #[test_kind::needs(node, redis)]
 fn node_test_that_starts_its_own_server_is_raced() {
     let project = Project::empty("node");

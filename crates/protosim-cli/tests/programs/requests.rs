@@ -42,12 +42,12 @@ fn stored_race_replays_until_it_is_fixed() {
         .has(exit::BAD_HISTORY, &["`posts.likes` at 1 instead of 2"]);
 
     project.edit_config("wal", "wal locked");
-    project.run("sweep").has(exit::OK, &["pairs: 1 raced", "skipped as a fixture: POST /reset"]);
+    project.run("sweep").has(exit::OK, &["pairs: 1 passed", "skipped as a fixture: POST /reset"]);
 }
 
 #[test_kind::slow]
 fn two_successes_fail_if_either_order_refuses_one() {
-    let output = likes("single", &format!("{LIKE}/ann; {LIKE}/bob")).run("run --seed 1");
+    let output = likes("single", &format!("{LIKE}/ann; {LIKE}/bob")).run("run --seed 2");
     output.has(exit::BAD_HISTORY, &["POST /like/ann and POST /like/bob both succeed"]);
     likes("single graphql", LIKE).run("run --seed 0").has(exit::BAD_HISTORY, &["both succeed"]);
 }
@@ -90,7 +90,7 @@ fn server_that_cannot_race_does_not_pass() {
 
 #[test]
 fn kill_between_two_commits_is_not_repaired_by_a_retry() {
-    let output = likes("receipts", LIKE).run("run --seed 1");
+    let output = likes("receipts", LIKE).run("run --seed 2");
     output.has(exit::BAD_HISTORY, &["Partial write", "the server is killed before"]);
 }
 

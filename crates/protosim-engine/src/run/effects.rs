@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::pairs::{PairResult, RequestPair, RouteProgress};
+
 /// For each kind of fault, the number of runs in which it hit work. Zero means that the test allows
 /// this kind, but that it never hit.
 pub type Hits = BTreeMap<String, u64>;
@@ -74,26 +76,9 @@ pub struct ExperimentCounts {
     /// For each route that writes, the furthest that any run has got with it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub routes: BTreeMap<String, RouteProgress>,
-}
-
-/// How far the races of a route have got, the least first.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum RouteProgress {
-    /// No run has had it.
-    Untried,
-    /// Its request has failed when it was sent again.
-    Failed,
-    /// It has changed no data that is compared.
-    ChangedNothing,
-    /// No other request could run in the middle of it.
-    NeverOverlapped,
-    /// The way in which tests use their database has kept a race from being judged.
-    NotJudged,
-    /// It has overlapped with another request.
-    Raced,
+    /// The pairs of requests, in the order of their plan.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pairs: Vec<RequestPair>,
 }
 
 impl ExperimentCounts {
@@ -104,22 +89,46 @@ impl ExperimentCounts {
         self.overlapping_runs += other.overlapping_runs;
         add_hits(&mut self.results, &other.results);
         self.notes.extend(other.notes.iter().cloned());
-        for (route, progress) in &other.routes {
-            self.advance_route(route.clone(), *progress);
-        }
+        self.add_pairs(other.routes.keys(), &other.pairs);
     }
 
-    /// Notes how far a route has got, unless it has been further.
-    pub fn advance_route(&mut self, route: String, progress: RouteProgress) {
-        let known = self.routes.entry(route).or_insert(progress);
-        *known = progress.max(*known);
+    /// Adds writing routes, and pairs with their results. A known pair keeps the further result.
+    pub fn add_pairs<'a>(
+        &mut self,
+        routes: impl IntoIterator<Item = &'a String>,
+        pairs: &[RequestPair],
+    ) {
+        let mut changed = BTreeSet::new();
+        let old = self.pairs.len();
+        for (index, pair) in pairs.iter().enumerate() {
+            let is_same =
+                |own: &RequestPair| own.requests == pair.requests && own.reason == pair.reason;
+            // All runs of a sweep have the same plan.
+            let in_place = self.pairs.get(index).is_some_and(is_same).then_some(index);
+            match in_place.or_else(|| self.pairs[..old].iter().position(is_same)) {
+                Some(known) if self.pairs[known].result >= pair.result => continue,
+                Some(known) => self.pairs[known].result = pair.result,
+                None => self.pairs.push(pair.clone()),
+            }
+            if pair.result != PairResult::Untried {
+                changed.extend(pair.routes());
+            }
+        }
+        for route in routes {
+            self.routes.entry(route.clone()).or_insert(RouteProgress::Untried);
+        }
+        for (route, progress) in &mut self.routes {
+            if changed.contains(route.as_str()) {
+                *progress = RouteProgress::of(route, &self.pairs);
+            }
+        }
     }
 
     const fn is_empty(&self) -> bool {
         self.runs == 0
     }
 
-    /// The number of routes with a race that could be judged.
+    /// The number of routes whose double click and best pair were judged.
     #[must_use]
     pub fn raced_routes(&self) -> u64 {
         self.routes.values().filter(|progress| **progress == RouteProgress::Raced).count() as u64
@@ -128,14 +137,20 @@ impl ExperimentCounts {
     /// Whether requests were meant to race, and no race could be judged.
     #[must_use]
     pub fn is_vacuous(&self) -> bool {
-        let races =
-            if self.routes.is_empty() { self.overlapping_runs } else { self.raced_routes() };
-        self.race_runs > 0 && races == 0
+        let has_raced =
+            self.routes.values().any(|progress| *progress >= RouteProgress::PartlyRaced);
+        let has_race = if self.routes.is_empty() { self.overlapping_runs > 0 } else { has_raced };
+        self.race_runs > 0 && !has_race
     }
 
     /// One line for each subject.
     pub fn lines(&self) -> impl Iterator<Item = String> {
-        self.results.iter().map(|(subject, results)| {
+        let mut all = self.results.clone();
+        for pair in self.pairs.iter().filter(|pair| pair.result != PairResult::Untried) {
+            let by_result = all.entry("pairs".to_owned()).or_default();
+            *by_result.entry(pair.result.text().to_owned()).or_default() += 1;
+        }
+        all.into_iter().map(|(subject, results)| {
             let each: Vec<_> =
                 results.iter().map(|(text, runs)| format!("{runs} {text}")).collect();
             format!("{subject}: {}", each.join(" · "))

@@ -36,6 +36,7 @@ mod host_changes;
 mod listener;
 mod name;
 mod outcome;
+mod pairs;
 pub mod panics;
 mod prepare;
 mod programs;
@@ -55,7 +56,7 @@ pub use description::{
 };
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
-pub use effects::{Effects, ExperimentCounts, Hits, LapProgress, RouteProgress};
+pub use effects::{Effects, ExperimentCounts, Hits, LapProgress};
 pub use event::{ClientEvent, Relevance};
 pub use finding::{Finding, FindingKind, STEP};
 pub use healing::{CoreDraw, Healing, Outage};
@@ -64,6 +65,7 @@ pub(crate) use listener::downcast;
 pub use listener::{EventView, Listener, MessageView, NodeView, Notice, PacketView, Stimulus};
 pub use name::{Name, intern};
 pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
+pub use pairs::{PairReason, PairResult, RequestPair, RouteProgress};
 pub use prepare::{prepare, setup};
 pub use programs::{
     LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,

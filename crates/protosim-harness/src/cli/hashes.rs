@@ -97,6 +97,11 @@ fn text_of(outcome: &Outcome) -> String {
     )
 }
 
+/// Whether the seeds are experiments on a recording of a whole test command.
+pub(super) fn records_tests(system: &System, settings: Settings) -> bool {
+    system.tested_command.is_some() && system.seed_plan(&settings.of(Seed::new(0))).is_some()
+}
+
 /// Another process of this program, which runs some seeds of a sweep again.
 #[derive(Debug)]
 pub struct OtherProcess<'a> {
@@ -130,10 +135,9 @@ impl<'a> OtherProcess<'a> {
     /// A process for a few of `all` seeds.
     #[must_use]
     pub fn for_sweep(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
-        let has_experiments = || system.seed_plan(&settings.of(Seed::new(0))).is_some();
         let offsets = if !system.has_costly_runs() {
             CHEAP_SEEDS
-        } else if system.tested_command.is_some() && has_experiments() {
+        } else if records_tests(system, settings) {
             RECORDED_SEEDS
         } else {
             COSTLY_SEEDS

@@ -5,7 +5,7 @@
 use protosim_engine::run::Outcome;
 
 use super::extension::Extension;
-use super::hashes::OtherProcess;
+use super::hashes::{OtherProcess, records_tests};
 use super::interrupt::is_interrupted;
 use super::progress::Progress;
 use super::recorder::{Recorder, Setup};
@@ -56,7 +56,10 @@ fn add(
     recorder.add(outcome, wall_ns);
     if let Some((_, text)) = &announcement {
         progress.print(text);
-        recorder.check_later(outcome);
+        // The other process would have to run all tests again.
+        if !records_tests(recorder.setup.system, recorder.setup.plan.settings) {
+            recorder.check_later(outcome);
+        }
     }
     recorder.save_failures(outcome);
     if announcement.is_some() || recorder.is_save_due() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use protosim_engine::format::{count, counted, wall};
-use protosim_engine::run::{Effects, Hits, LapProgress, RequestCounts, RouteProgress};
+use protosim_engine::run::{Effects, Hits, LapProgress, RequestCounts, RequestPair, RouteProgress};
 
 /// Why a search in which no run failed has no verdict.
 pub const VACUOUS: &str = "no fault had an effect";
@@ -20,6 +20,12 @@ pub fn rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
     let experiments = &effects.experiments;
     let mut rows = labeled("tested", experiments.notes.iter().cloned().chain(experiments.lines()));
     rows.extend(route_rows(&experiments.routes, is_verbose));
+    if is_verbose {
+        let line = |pair: &RequestPair| {
+            format!("{} ({}): {}", pair.title(), pair.reason.text(), pair.result.text())
+        };
+        rows.extend(labeled("pairs", experiments.pairs.iter().map(line)));
+    }
     rows.extend(fault_rows(effects, runs.saturating_sub(experiments.runs), is_verbose));
     if experiments.runs > 0 && experiments.runs >= runs {
         rows.push(("not tested", "other faults: all runs went to the requests".to_owned()));
@@ -52,6 +58,8 @@ fn route_rows(routes: &BTreeMap<String, RouteProgress>, is_verbose: bool) -> Vec
     let all = counted(routes.len() as u64, "writing route");
     let share = format!("{} of {all} that the tests call", raced.len());
     let mut rows = labeled("raced", std::iter::once(share).chain(list(&raced, "")));
+    let remark = " (its double click or its best pair was not judged)";
+    rows.extend(labeled("partly raced", list(&with(RouteProgress::PartlyRaced), remark)));
     let reasons = [
         (RouteProgress::Untried, " (not reached)"),
         (RouteProgress::Failed, " (failed when replayed)"),

@@ -254,9 +254,12 @@ mod tests {
         effects.lap = LapProgress { length: 4, done: [0, 1].into() };
         assert_eq!(text(&effects), "PASS  9 seeds, ran 2 of 4 planned scenarios");
 
-        effects.experiments.advance_route("POST /a".into(), RouteProgress::Raced);
-        effects.experiments.advance_route("POST /b".into(), RouteProgress::NotJudged);
-        effects.experiments.advance_route("POST /c".into(), RouteProgress::Untried);
+        effects.experiments.routes = [
+            ("POST /a".into(), RouteProgress::Raced),
+            ("POST /b".into(), RouteProgress::PartlyRaced),
+            ("POST /c".into(), RouteProgress::Untried),
+        ]
+        .into();
         assert_eq!(
             text(&effects),
             "PARTIAL  9 seeds, raced 1 of 3 routes, ran 2 of 4 planned scenarios"

@@ -9,6 +9,7 @@ const fs = require("fs");
 const http = require("http");
 const net = require("net");
 const timers = require("timers");
+const vm = require("vm");
 const { listen, send, sendOrigin, state } = require("./channel.cjs");
 const sqlite = require("./sqlite.cjs");
 
@@ -23,6 +24,9 @@ const FRAMING_HEADERS = ["connection", "content-length", "transfer-encoding"];
 // The limits of test runners are at least this long.
 const RUNNER_TIMEOUT_MS = 1000;
 const longTimers = new Set();
+
+// Jest runs each file of tests in a context that has its own `Math`.
+let latestContext = null;
 
 /** Holds a request back from the application until its body has arrived, without consuming that. */
 function interceptRequests() {
@@ -78,9 +82,26 @@ function serve(host, port) {
 
   listen((command) => {
     if (command.command === "resume") sqlite.resume(command.connection);
+    else if (command.command === "reseed") reseed();
     else forward(command, host, port);
   });
   send("serving");
+}
+
+/** The generators were seeded before the fork. They take no new seed, but they can skip numbers. */
+function reseed() {
+  const device = fs.openSync("/dev/urandom", "r");
+  const count = Buffer.alloc(1);
+  fs.readSync(device, count);
+  fs.closeSync(device);
+  const crypto = require("crypto");
+  const skip = `for (let n = 0; n <= ${count[0]}; n++) Math.random();`;
+  vm.runInThisContext(skip);
+  if (latestContext !== null) vm.runInContext(skip, latestContext);
+  for (let n = 0; n <= count[0]; n++) {
+    crypto.randomBytes(1);
+    if (crypto.randomUUID) crypto.randomUUID();
+  }
 }
 
 function forward({ call, message }, host, port) {
@@ -114,6 +135,16 @@ function trackLongTimers() {
   });
 }
 
+function trackContexts() {
+  vm.createContext = new Proxy(vm.createContext, {
+    apply(original, _, args) {
+      latestContext = original(...args);
+      return latestContext;
+    },
+  });
+}
+
 interceptRequests();
+trackContexts();
 trackLongTimers();
 sqlite.install();

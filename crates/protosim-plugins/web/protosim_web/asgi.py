@@ -97,22 +97,34 @@ async def run(app, template, call, method, target, headers, body):
         "headers": [(key.lower().encode(), value.encode("latin-1")) for key, value in headers],
         "state": dict(template.get("state", {})),
     }
-    status, content = 500, b""
+    status, content, has_responded = 500, b"", False
+
+    async def respond():
+        nonlocal status, content, has_responded
+        has_responded = True
+        try:
+            await call_blocking(sqlalchemy.end_request, status < 400)
+        except Exception as error:
+            status, content = 500, channel.describe(error)
+        channel.respond(call, status, content)
 
     async def send(message):
         nonlocal status, content
         status = message.get("status", status)
         content += message.get("body", b"")
+        # Background tasks run after this. After a 500, the exception is yet to come.
+        if message["type"] == "http.response.body" and not message.get("more_body") and status != 500:
+            await respond()
 
     sqlalchemy.begin_request()
     try:
         await app(scope, replaying(body, asyncio.get_running_loop().create_future), send)
     except BaseException as error:
-        # What fails after the response, such as a background task, does not change that.
         if status == 500:
             content = channel.describe(error)
+    if not has_responded:
+        await respond()
     try:
-        await call_blocking(sqlalchemy.end_request, status < 400)
-    except Exception as error:
-        status, content = 500, channel.describe(error)
-    channel.respond(call, status, content)
+        await call_blocking(sqlalchemy.close_sessions, status < 400)
+    finally:
+        channel.send("finished", call=call)

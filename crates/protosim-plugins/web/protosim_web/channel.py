@@ -1,5 +1,8 @@
 """The reports to the simulator, and its commands. `docs/internals/plugins.md` describes them."""
 
+import gc
+import sys
+import warnings
 from contextlib import suppress
 
 # Tests may patch these modules.
@@ -68,7 +71,7 @@ def end_request(status, parameters):
 
 def respond(call, status, body, parameters=()):
     message = f"HTTP/1.1 {status} \r\n\r\n{body[:MAX_MESSAGE].decode('latin-1')}"
-    send("response", call=call, message=message, parameters=parameters)
+    send("response", call=call, message=message, parameters=parameters, goes_on=call is not None)
 
 
 def describe(error):
@@ -80,6 +83,8 @@ def prepare():
     """Commits what the test has done, so that other connections see it."""
     global is_serving, is_in_request
     is_in_request = False
+    # Many suites turn warnings into exceptions, which a real server would not raise.
+    warnings.simplefilter("ignore")
     try:
         for preparation in preparations:
             preparation()
@@ -96,11 +101,27 @@ def serve(start):
         if command["command"] == "resume":
             paused.pop(command["connection"]).release()
             continue
+        if command["command"] == "reseed":
+            reseed()
+            continue
         head, _, body = command["message"].partition("\r\n\r\n")
         first, *lines = head.split("\r\n")
         method, target, _ = first.split(" ")
         headers = [line.split(": ", 1) for line in lines]
         start(command["call"], method, target, headers, body.encode("latin-1"))
+
+
+def reseed():
+    """The generators were seeded before the fork, so the kernel's new numbers would not reach them."""
+    if "numpy.random" in sys.modules:
+        with suppress(Exception):
+            sys.modules["numpy.random"].seed()
+    if "random" in sys.modules:
+        generator = sys.modules["random"].Random
+        # `isinstance` would evaluate lazy proxies.
+        for each in gc.get_objects():
+            if issubclass(type(each), generator):
+                generator.seed(each)
 
 
 def await_turn(connection, **statement):

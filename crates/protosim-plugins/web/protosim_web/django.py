@@ -12,6 +12,9 @@ USER_VARIABLE = "HTTP_FORCED_USER"
 # The exception that has ended the request of this thread. Django's page for it says nothing.
 failure = local()
 
+# The users that a request has found in the database. If one is missing later, it has been deleted.
+stored_users = set()
+
 
 def patch_handler(module):
     wsgi.patch_application(module.WSGIHandler, parameters)
@@ -31,10 +34,10 @@ def patch_client(module):
     original = module.ClientHandler.__call__
 
     def call(handler, environ):
-        user = getattr(handler, "_force_user", None)
-        if hasattr(user, "_meta") and user.pk is not None:
-            environ[USER_VARIABLE] = f"{user._meta.label} {user.pk}"
-        is_reported = wsgi.intercept(environ, lambda other: handle(original, handler, other))
+        user = name_of(getattr(handler, "_force_user", None))
+        if user is not None:
+            environ[USER_VARIABLE] = user
+        is_reported = wsgi.intercept(environ, lambda other, _: handle(original, handler, other))
         environ.pop(USER_VARIABLE, None)
         if not is_reported:
             return original(handler, environ)
@@ -75,16 +78,34 @@ def note_exception(**_):
     failure.error = sys.exc_info()[1]
 
 
-def handle(original, shared_handler, environ):
+def name_of(user):
+    """`None` for anything but a model with a key."""
+    is_stored = hasattr(user, "_meta") and user.pk is not None
+    return f"{user._meta.label} {user.pk}" if is_stored else None
+
+
+def fresh_user(name, user_of_test):
+    """Real authentication also reads the user of each request from the database."""
     from django.apps import apps
+
+    model, key = name.split(" ", 1)
+    user = apps.get_model(model)._default_manager.filter(pk=key).first()
+    if user is not None:
+        stored_users.add(name)
+    elif name not in stored_users and name == name_of(user_of_test):
+        # The test has made it up, or has stored it in another database.
+        return copy(user_of_test)
+    return user
+
+
+def handle(original, shared_handler, environ):
     from django.db import connections
 
     handler = copy(shared_handler)
     try:
         if USER_VARIABLE in environ:
-            # Real authentication also gives each request a user that is fresh from the database.
-            model, key = environ.pop(USER_VARIABLE).split(" ", 1)
-            handler._force_user = apps.get_model(model)._default_manager.get(pk=key)
+            user_of_test = getattr(handler, "_force_user", None)
+            handler._force_user = fresh_user(environ.pop(USER_VARIABLE), user_of_test)
         response = original(handler, environ)
     finally:
         connections.close_all()

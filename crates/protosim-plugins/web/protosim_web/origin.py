@@ -12,6 +12,9 @@ STANDARD_LIBRARY = os.path.dirname(os.__file__) + "/"
 # The packages between an application and its database.
 PLUMBING = ("aiosqlite", "django/db", "flask_sqlalchemy", "protosim_web", "sqlalchemy", "sqlmodel")
 
+# These wrap the calls of such packages, to measure them.
+PLUMBING += ("ddtrace", "django_prometheus", "newrelic", "opentelemetry", "sentry_sdk")
+
 
 def note_before(cls, name):
     """Patches a method that sends a statement."""

@@ -4,6 +4,7 @@ A real server gives each request a session and a connection of its own, and so m
 """
 
 import gc
+from contextlib import closing
 from contextvars import Context, ContextVar
 
 from . import channel, origin
@@ -132,8 +133,15 @@ def end_request(has_succeeded):
     if Context().run(lambda: any(session.dirty for session in shared_sessions)):
         channel.send("problem", reason="requests that change an object of their test, such as its user")
     for session in own_sessions.get().values():
-        try:
+        if has_succeeded:
+            session.commit()
+        else:
+            session.rollback()
+
+
+def close_sessions(has_succeeded):
+    """A background task may have used the sessions after the response."""
+    for session in own_sessions.get().values():
+        with closing(session):
             if has_succeeded:
                 session.commit()
-        finally:
-            session.close()

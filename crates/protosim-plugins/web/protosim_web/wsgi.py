@@ -1,5 +1,6 @@
 """Intercepts requests at the WSGI boundary. A server handles each in a thread of its own."""
 
+from contextlib import ExitStack
 from io import BytesIO
 from threading import Thread
 from urllib.parse import quote, unquote
@@ -13,8 +14,8 @@ UNPREFIXED = ("CONTENT_TYPE", "CONTENT_LENGTH")
 def intercept(environ, handle):
     """Reports a test's request, unless it is nested in another one. Returns whether it has.
 
-    In a fork that must serve, it never returns. It then calls `handle(environ)` for each request,
-    which returns a status and a body.
+    In a fork that must serve, it never returns. It then calls `handle(environ, afterwards)` for each
+    request, which returns a status and a body. The `ExitStack` is closed after the response.
     """
     if channel.is_in_request or channel.is_serving:
         return False
@@ -60,30 +61,33 @@ def run(handle, template, call, method, target, headers, body):
     environ.update({"wsgi.input": BytesIO(body), "wsgi.multithread": True})
     sqlalchemy.begin_request()
     status = 500
-    try:
+    with ExitStack() as afterwards:
+        afterwards.callback(channel.send, "finished", call=call)
+        afterwards.callback(lambda: sqlalchemy.close_sessions(status < 400))
         try:
-            status, content = handle(environ)
-        finally:
-            sqlalchemy.end_request(status < 400)
-    except BaseException as error:
-        status, content = 500, channel.describe(error)
-    channel.respond(call, status, content)
+            try:
+                status, content = handle(environ, afterwards)
+            finally:
+                sqlalchemy.end_request(status < 400)
+        except BaseException as error:
+            status, content = 500, channel.describe(error)
+        channel.respond(call, status, content)
 
 
 def patch_application(cls, parameters):
     """Intercepts a class of applications. `parameters(app, environ)` lists those in the path."""
     original = cls.__call__
 
-    def handle(app, environ):
+    def handle(app, environ, afterwards):
         statuses = []
         chunks = original(app, environ, lambda status, *_: statuses.append(int(status[:3])))
-        content = b"".join(chunks)
         if hasattr(chunks, "close"):
-            chunks.close()
+            afterwards.callback(chunks.close)
+        content = b"".join(chunks)
         return statuses[-1], content
 
     def call(app, environ, start_response):
-        if not intercept(environ, lambda other: handle(app, other)):
+        if not intercept(environ, lambda *arguments: handle(app, *arguments)):
             return original(app, environ, start_response)
         statuses = [500]
 

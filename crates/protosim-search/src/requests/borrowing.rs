@@ -1,10 +1,16 @@
 //! Adapts the request of one test, so that it can race with that of another.
 //!
-//! Its own object and its own session do not exist in the other test. So it takes the IDs in its path,
-//! and its credentials, from its *host*: the request in whose state both run. A wrong guess costs one
-//! trial, in which it fails even alone.
+//! Its own objects and its own session do not exist in the other test. So it takes its IDs and its
+//! credentials from its *host*: the request in whose state both run. The statements of both say which
+//! values are IDs of the same kind, and their paths do where no statement is visible. A wrong guess
+//! costs one trial, in which the request fails even alone.
 
 use protosim_traffic::http::Request;
+use protosim_traffic::state::State;
+use serde_json::Value;
+
+use super::bookkeeping::unqualified;
+use super::lookups::{Input, Lookups, Part, is_same_value, is_word_byte};
 
 /// Parts of the names of the headers that say who is calling.
 const CREDENTIALS: [&str; 6] = ["auth", "cookie", "csrf", "key", "token", "user"];
@@ -68,14 +74,73 @@ pub(super) fn share_object(one: &Request, other: &Request) -> bool {
 
 /// Whether a request adds to the collection in which a later one names an object.
 pub(super) fn adds_object_of(earlier: &Request, later: &Request) -> bool {
+    if earlier.method != "POST" {
+        return false;
+    }
     let length = segments(earlier).len();
     let is_inside = common_start(earlier, later).len() == length && have_same_ids(earlier, later);
     let names_object = segments(later).get(length).is_some_and(|next| next.is_id);
-    earlier.method == "POST" && is_inside && names_object
+    is_inside && names_object
 }
 
-/// The `guest` with the IDs and the credentials of its `host`.
-pub(super) fn borrow(guest: &Request, host: &Request) -> Request {
+/// The `guest` with the IDs and the credentials of its `host`, which has run on this `state`.
+pub(super) fn borrow(
+    (guest, guest_lookups): (&Request, &Lookups),
+    (host, host_lookups): (&Request, &Lookups),
+    state: &State,
+) -> Request {
+    let [own, of_host] = [guest_lookups, host_lookups].map(Lookups::values);
+    let mut target = guest.target.clone().into_bytes();
+    let mut body = guest.body.clone();
+    let mut parameters = guest.parameters.clone();
+    for input in guest_lookups.inputs.iter().rev() {
+        // The second account of a transfer becomes the host's second account.
+        let nth = own[&input.key].iter().position(|value| is_same_value(value, &input.value));
+        let hosted = nth.and_then(|nth| of_host.get(&input.key)?.get(nth));
+        let value = hosted.map(|value| (*value).to_owned()).or_else(|| substitute(input, state));
+        let Some(value) = value.filter(|value| is_plain(value)) else { continue };
+        let value = spelled_like(&input.value, value);
+        let text = if input.part == Part::Target { &mut target } else { &mut body };
+        text.splice(input.bytes.clone(), value.bytes());
+        if parameters.contains(&input.value) {
+            parameters.push(value);
+        }
+    }
+    let target = String::from_utf8_lossy(&target).into_owned();
+    let guest = Request { parameters, ..guest.rewritten(target, guest.headers.clone(), body) };
+    with_path_and_credentials(&guest, host)
+}
+
+/// If the `state` lacks the object of an input, the key of another one in its table.
+fn substitute(Input { key, value, .. }: &Input, state: &State) -> Option<String> {
+    let (_, table) = state.tables.iter().find(|(name, _)| unqualified(name) == key.table)?;
+    // Any other value may well be new on purpose.
+    if table.key != [key.column.as_str()] {
+        return None;
+    }
+    let rows = table.rows.iter().filter_map(|row| serde_json::from_str::<Value>(row).ok());
+    let text = |cell: &Value| cell.as_str().map_or_else(|| cell.to_string(), str::to_owned);
+    let mut keys = Vec::from_iter(rows.map(|row| text(&row[&key.column])));
+    if keys.iter().any(|other| is_same_value(other, value)) { None } else { keys.pop() }
+}
+
+/// Whether a value needs no escapes in a path, in JSON or in a form.
+fn is_plain(value: &str) -> bool {
+    !value.is_empty() && value.bytes().all(is_word_byte)
+}
+
+/// Gives a UUID from the database the hyphens that the request has in its own.
+fn spelled_like(original: &str, mut value: String) -> String {
+    let hyphens = Vec::from_iter(original.match_indices('-').map(|(index, _)| index));
+    if !value.contains('-') && hyphens.len() == 4 && value.len() + hyphens.len() == original.len() {
+        for index in hyphens {
+            value.insert(index, '-');
+        }
+    }
+    value
+}
+
+fn with_path_and_credentials(guest: &Request, host: &Request) -> Request {
     let mut path = Vec::from_iter(guest.path().split('/'));
     for (of_host, of_guest) in common_start(host, guest) {
         path[of_guest.position] = of_host.text;
@@ -86,9 +151,11 @@ pub(super) fn borrow(guest: &Request, host: &Request) -> Request {
         let name = name.to_lowercase();
         name != "user-agent" && CREDENTIALS.iter().any(|part| name.contains(part))
     };
-    let own = guest.headers.iter().filter(|header| !is_credential(header));
+    // Fixtures often create the same account in each test, so its own may work too.
+    let is_anonymous = !host.headers.iter().any(|header| is_credential(&header));
+    let own = guest.headers.iter().filter(|header| is_anonymous || !is_credential(header));
     let headers = own.chain(host.headers.iter().filter(is_credential)).cloned().collect();
-    let mut request = guest.readdressed(target, headers);
+    let mut request = guest.rewritten(target, headers, guest.body.clone());
     request.parameters.extend(
         segments(host)
             .iter()
@@ -105,26 +172,41 @@ pub(super) fn borrow(guest: &Request, host: &Request) -> Request {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use protosim_traffic::state::Table;
 
-    fn request(line: &str, header: &str) -> Request {
-        let text = format!("{line} HTTP/1.1\r\n{header}\r\nContent-Length: 2\r\n\r\n{{}}");
-        Request::parse(text.as_bytes()).unwrap().unwrap()
-    }
+    use super::*;
+    use crate::requests::testing::{exchange, lookups, request};
 
     #[test]
     fn guest_takes_the_object_and_the_session_of_its_host() {
         let host = request("DELETE /posts/1", "Cookie: ann");
-        let guest = request("PUT /posts/7/tags/9?force", "Cookie: bob");
+        let guest = request("PUT /posts/7/tags/9?force {}", "Cookie: bob");
         let expected =
-            "PUT /posts/1/tags/9?force HTTP/1.1\r\nContent-Length: 2\r\nCookie: ann\r\n\r\n{}";
-        assert_eq!(borrow(&guest, &host).bytes, expected.as_bytes());
+            "PUT /posts/1/tags/9?force HTTP/1.1\r\nCookie: ann\r\nContent-Length: 2\r\n\r\n{}";
+        assert_eq!(with_path_and_credentials(&guest, &host).bytes, expected.as_bytes());
     }
 
     #[test]
     fn guest_keeps_its_action() {
         let [guest, host] = ["POST /cancel/7", "POST /pay/1"].map(|line| request(line, "A: b"));
-        assert_eq!(borrow(&guest, &host).target, "/cancel/1");
+        assert_eq!(with_path_and_credentials(&guest, &host).target, "/cancel/1");
+    }
+
+    #[test]
+    fn ids_in_a_body_come_from_the_host_or_else_from_its_data() {
+        let host = exchange("DELETE /posts/120", "DELETE FROM posts WHERE id = 120");
+        let guest = exchange(
+            r#"POST /likes {"post": 7, "user": 7, "stars": 7}"#,
+            "INSERT INTO likes (post_id, user_id, stars) VALUES (7, 7, 7)",
+        );
+        let users =
+            Table { key: vec!["id".into()], rows: vec![r#"{"id":3}"#.into()], ..Table::default() };
+        let state = State { tables: [("app.users".to_owned(), users)].into() };
+
+        let borrowed =
+            borrow((&guest.request, &lookups(&guest)), (&host.request, &lookups(&host)), &state);
+        let parsed = Request::parse(&borrowed.bytes).unwrap().unwrap();
+        assert_eq!(parsed.body, br#"{"post": 120, "user": 3, "stars": 7}"#);
     }
 
     #[test]

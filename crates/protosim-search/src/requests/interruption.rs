@@ -12,7 +12,7 @@ use super::points;
 use super::proxy::{Call, Command, Point, Release};
 use super::report;
 use super::script::{Conclusion, QUIET, Step};
-use super::trial::{Bench, Result, Trial};
+use super::trial::{Bench, Result, Trial, serial};
 
 /// The time for background work to repair the data.
 const REPAIR_TIME: Span = Span::from_secs(3);
@@ -175,7 +175,7 @@ impl Interruptions<'_, '_> {
         let mut differences = vec![("one undisturbed request", from_once)];
         if !trial.call(0).has_succeeded() {
             if self.twice.is_none() {
-                let mut steps = self.bench.serial(&[0, 0], REPAIR_TIME);
+                let mut steps = serial(self.bench.config, &[0, 0], REPAIR_TIME);
                 steps.push(Step::Pause(REPAIR_TIME));
                 self.twice = Some(self.bench.run(steps)?);
             }

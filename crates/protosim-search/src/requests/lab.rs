@@ -3,6 +3,7 @@
 //! Each worker records the suite once. For a case, it returns to the moment just before the first
 //! request, and takes a snapshot in which the suite does not go on: the *base* of the case.
 
+use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use protosim_cluster::config::Config;
 use protosim_cluster::experiment::{Lab, Script, Snapshot};
 use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
-use protosim_engine::run::{Finding, RouteProgress};
+use protosim_engine::run::{Finding, PairResult};
 use protosim_traffic::state::{Database, State};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -20,13 +21,14 @@ use serde_json::{Value, json};
 use super::bookkeeping::Bookkeeping;
 use super::borrowing::borrow;
 use super::compare::Comparer;
+use super::lookups::Lookups;
 use super::plan::{Case, Plan, first_cases};
 use super::proxy::{Command, Target, TrialProxy};
 use super::recording::{Exchange, Recorder, Recording, Server};
 use super::repetition::Repetition;
-use super::script::{Conclusion, Player, QUIET, Step};
-use super::trial::{Bench, Result, Storage, script};
-use super::{interruption, race};
+use super::script::{Conclusion, QUIET, Step};
+use super::trial::{Bench, Result, Storage, play, script};
+use super::{interruption, limit, race};
 
 /// The files of a failure are written while the next seeds run. Each base holds real processes.
 const BASES_MAX: usize = 4;
@@ -190,13 +192,33 @@ impl RequestLab {
         tracing::debug!(?case, seed = scenario.seed.number(), "a case");
         let indexes = match &case {
             Case::Race([first, second]) => vec![self.find(first)?, self.find(second)?],
+            Case::Limit(name) => vec![self.find(name)?; 2],
             Case::Interrupt(name) => vec![self.find(name)?],
             Case::Record => return Err(Box::default()),
         };
-        let targets = self.targets(&indexes);
         self.move_base_to_front(indexes[0])?;
-        let Base { snapshot, storage, state: before, notes, .. } = &mut self.bases[0];
-        let mut snapshot = snapshot.fork();
+        let mut targets = self.targets(&indexes, &self.bases[0].state);
+        let base = &mut self.bases[0];
+        let mut snapshot = base.snapshot.fork();
+        let mut before = Cow::Borrowed(&base.state);
+        if let Case::Limit(_) = case {
+            let no_limit =
+                Conclusion { result: Some(PairResult::NoLimit), ..Conclusion::default() };
+            let approach = limit::approach(&mut snapshot, scenario, &targets[0]);
+            let (mut run, calls) =
+                match approach.and_then(|found| found.ok_or_else(|| no_limit.into())) {
+                    Ok(found) => found,
+                    Err(mut conclusion) => {
+                        self.summarize(&case, &mut conclusion);
+                        return Ok((snapshot, script(&self.config, &targets, *conclusion)));
+                    }
+                };
+            snapshot = run.snapshot();
+            before = Cow::Owned(base.storage.read(&mut run)?);
+            for target in &mut targets {
+                target.earlier_calls = calls;
+            }
+        }
         if may_reuse && let Some((_, known)) = self.failures.iter().find(|(old, _)| old == scenario)
         {
             return Ok((snapshot, script(&self.config, &targets, known.clone())));
@@ -206,54 +228,64 @@ impl RequestLab {
         let mut bench = Bench {
             config: &self.config,
             scenario,
-            storage,
+            storage: &base.storage,
             bookkeeping: &self.bookkeeping,
             snapshot: &mut snapshot,
-            before,
+            before: &before,
             targets: &targets,
             on_finding,
-            comparer: Comparer::new(before, requests.collect(), self.recording.unix_time),
+            comparer: Comparer::new(&before, requests.collect(), self.recording.unix_time),
         };
         bench.comparer.noisy_tables.clone_from(&self.bookkeeping.routine_tables);
-        let result = if let Case::Race(_) = case {
+        let result = if let Case::Interrupt(_) = case {
+            interruption::run(&mut bench)
+        } else {
             let is_repeated = scenario.seed.number() > self.plan.cases.len() as u64;
             race::run(&mut bench, is_repeated)
-        } else {
-            interruption::run(&mut bench)
         };
         let mut conclusion = result.unwrap_or_else(|early| *early);
-        conclusion.caveat = self.plan.caveat.or(conclusion.caveat);
-        conclusion.unattached_plugins.extend(self.recording.unattached_plugins.clone());
-        let counts = &mut conclusion.counts;
-        counts.runs = 1;
-        counts.notes.extend(self.plan.notes.union(notes).cloned());
-        counts.notes.extend(bench.comparer.noise().map(|name| format!("ignored as noise: {name}")));
-        for route in &self.plan.routes {
-            counts.advance_route(route.clone(), RouteProgress::Untried);
-        }
-        // A route that tests have only seen refused has no writes to report.
-        counts.routes.retain(|route, _| self.plan.routes.contains(route));
+        let noise = bench.comparer.noise().map(|name| format!("ignored as noise: {name}"));
+        conclusion.counts.notes.extend(noise);
+        self.summarize(&case, &mut conclusion);
         if !conclusion.findings.is_empty() {
             self.failures.push((scenario.clone(), conclusion.clone()));
         }
         Ok((snapshot, script(&self.config, &targets, conclusion)))
     }
 
-    fn targets(&self, indexes: &[usize]) -> Vec<Target> {
+    /// Adds what the summary of a sweep says about the plan, and about this case of it.
+    fn summarize(&self, case: &Case, conclusion: &mut Conclusion) {
+        conclusion.caveat = self.plan.caveat.or(conclusion.caveat);
+        conclusion.unattached_plugins.extend(self.recording.unattached_plugins.clone());
+        let pairs = self.plan.pairs_with(case, conclusion.result.unwrap_or(PairResult::NotJudged));
+        let counts = &mut conclusion.counts;
+        counts.runs = 1;
+        counts.notes.extend(self.plan.notes.union(&self.bases[0].notes).cloned());
+        counts.add_pairs(&self.plan.routes, &pairs);
+    }
+
+    /// The requests with these indexes, as they can be sent in the `state` before the first.
+    fn targets(&self, indexes: &[usize], state: &State) -> Vec<Target> {
         let host = &self.recording.exchanges[indexes[0]];
+        let lookups =
+            |each: &Exchange| Lookups::of(&each.request, &each.statements, &self.plan.tables);
         let target = |index: &usize| {
-            let Exchange { request, server, test, status, .. } = &self.recording.exchanges[*index];
+            let exchange = &self.recording.exchanges[*index];
+            let Exchange { request, server, test, status, .. } = exchange;
             let is_borrowed = *server == Server::InProcess
                 && self.plan.tests.get(index) != self.plan.tests.get(&indexes[0]);
             Target {
                 request: if is_borrowed {
-                    Rc::new(borrow(request, &host.request))
+                    let guest = (&**request, &lookups(exchange));
+                    Rc::new(borrow(guest, (&host.request, &lookups(host)), state))
                 } else {
                     Rc::clone(request)
                 },
                 server: *server,
                 test: test.clone(),
                 redirects: matches!(status, Some(300..400)),
+                only_reads: exchange.is_reader(),
+                earlier_calls: 0,
             }
         };
         indexes.iter().map(target).collect()
@@ -281,15 +313,14 @@ impl RequestLab {
             let [stop, disconnect] = [Command::StopSuite, Command::Disconnect].map(Step::Tell);
             vec![stop, Step::Pause(QUIET), disconnect, Step::Pause(QUIET)]
         };
-        let stop = script(&self.config, &[], Conclusion { steps, ..Conclusion::default() });
-        let mut run = snapshot.start(self.repetition.calm(), stop);
+        let mut run = play(&mut snapshot, self.repetition.calm(), &[], steps);
 
         let mut notes = BTreeSet::new();
         let storage = if let Some(storage) = &self.shared_storage {
             run.run_until(Time::MAX);
             Rc::clone(storage)
         } else {
-            await_server(&mut run)?;
+            require_server(&run)?;
             let mut databases = run.databases_of(NodeSet::first(self.config.names.servers + 1));
             // Earlier tests have left files behind.
             let is_used = |file: &str| exchange.files.is_empty() || exchange.files.contains(file);
@@ -306,19 +337,14 @@ impl RequestLab {
     }
 }
 
-/// Runs a script to its end, which leaves the suite's process running as a server.
-fn await_server(run: &mut Simulation) -> Result<()> {
-    let mut time = Time::ZERO;
-    while !run.has_ended() && (time == Time::ZERO || !run.coordinator::<Player>().is_done()) {
-        time = time.plus(QUIET);
-        run.run_until(time);
-    }
+/// Fails unless the suite's process has become a server.
+fn require_server(run: &Simulation) -> Result<()> {
     let proxy = run.world().monitor().proxy::<TrialProxy>();
-    match &proxy.problem {
+    match proxy.obstacle() {
         None if proxy.is_serving => Ok(()),
         None => {
             Err(Conclusion::unknown("the test process did not become a server".to_owned()).into())
         }
-        Some(reason) => Err(Conclusion::unknown(reason.clone()).into()),
+        Some(reason) => Err(Conclusion::unknown(reason.to_owned()).into()),
     }
 }

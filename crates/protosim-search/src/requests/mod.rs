@@ -11,10 +11,12 @@
 //! | `recording` | the requests of one fault-free run of the suite, with their statements |
 //! | `bookkeeping` | the writes that are not the purpose of any request |
 //! | `plan` | the *cases*: pairs of requests to race, and single requests to interrupt |
+//! | `lookups` | the rows that a request has asked for, and the values in it that have named them |
 //! | `pairs`, `borrowing` | which requests meet, in which order, and how those of two tests can |
 //! | `repetition` | returns to any moment of the recorded run |
 //! | `lab` | carries out the case of a seed, from a snapshot just before its first request |
 //! | `race`, `interruption` | choose the *trials* of a case, and judge them |
+//! | `limit` | repeats a request until only one more can succeed |
 //! | `points` | where it is worth holding a request |
 //! | `trial`, `script`, `proxy` | one run from the snapshot, its steps, and its hold on the network |
 //! | `compare` | the rows in which two trials differ, apart from times, IDs and tokens |
@@ -25,6 +27,8 @@ mod borrowing;
 mod compare;
 mod interruption;
 mod lab;
+mod limit;
+mod lookups;
 mod pairs;
 mod plan;
 mod points;
@@ -34,6 +38,8 @@ mod recording;
 mod repetition;
 mod report;
 mod script;
+#[cfg(test)]
+mod testing;
 mod trial;
 
 use protosim_cluster::Simulation;

@@ -1,6 +1,6 @@
 //! Chooses the cases of a recording. Each becomes one seed.
 //!
-//! Both requests of a pair are sent in the state before the earlier one. The races come first, and
+//! Both requests of a pair are sent in the state before the first one. The races come first, and
 //! then the interruptions.
 //!
 //! A *fixture* is a request that resets the application between tests. It is never raced, and no
@@ -9,13 +9,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_engine::engine::Time;
+use protosim_engine::run::{PairReason, PairResult, RequestPair};
 use protosim_traffic::wire::{Kind, Statement};
 use serde::{Deserialize, Serialize};
 
-use super::pairs;
+use super::lookups::Lookups;
+use super::pairs::{self, Pair};
 use super::points::Footprint;
 use super::recording::{Exchange, Recording, Server, is_sql_write};
 
+/// `protosim test` runs the double clicks, and this many other cases for each route. It runs at least
+/// `FIRST_CASES_MIN` in all.
+const FIRST_CASES_PER_ROUTE: usize = 3;
 const FIRST_CASES_MIN: usize = 24;
 
 const RESET_WORDS: [&str; 10] = [
@@ -25,10 +30,12 @@ const RESET_WORDS: [&str; 10] = [
 
 /// The value of `cluster.experiment` in a scenario. It names a request by its route and its number
 /// among those with that route, so that a stored failure survives most changes of the suite.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Case {
     Race([String; 2]),
+    /// Repeats a request until it is refused, and then races the last one that has succeeded.
+    Limit(String),
     Interrupt(String),
     /// Only reports that the recording has nothing to race.
     Record,
@@ -37,10 +44,14 @@ pub(crate) enum Case {
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
     pub(crate) cases: Vec<Case>,
+    /// Describes each of the first cases, which are the races.
+    pub(crate) pairs: Vec<RequestPair>,
     /// The name of each exchange.
     pub(crate) names: Vec<String>,
-    /// The test of each exchange that may write, by their indexes.
+    /// The test of each exchange that a case may have, by their indexes.
     pub(crate) tests: BTreeMap<usize, usize>,
+    /// The tables that any request has used.
+    pub(crate) tables: BTreeSet<String>,
     /// The routes that have written.
     pub(crate) routes: BTreeSet<String>,
     /// Describes the plan in the summary of a sweep.
@@ -49,28 +60,78 @@ pub(crate) struct Plan {
     pub(crate) caveat: Option<&'static str>,
 }
 
-pub(super) struct Writer<'a> {
-    /// Its index among all exchanges, and among the writers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Writer,
+    /// Tests often show that a request is refused after another one. Those two are worth a race.
+    Refused,
+    Reader,
+}
+
+/// A recorded request that a case may have.
+pub(super) struct Candidate<'a> {
+    /// Its index among all exchanges.
     index: usize,
+    /// The number of earlier candidates that are no readers.
     pub(super) position: usize,
     name: &'a String,
     pub(super) exchange: &'a Exchange,
     pub(super) route: String,
     /// Differs between tests.
     pub(super) test: usize,
-    /// Tests often show that a request is refused after another one. Those two are worth a race.
-    pub(super) was_refused: bool,
+    pub(super) role: Role,
     pub(super) shape: String,
     /// `None` if its writes are invisible, as with a server that uses SQLite.
     pub(super) footprint: Option<Footprint>,
+    pub(super) lookups: Lookups,
+}
+
+impl Case {
+    fn of(pair: &RequestPair) -> Self {
+        if pair.reason == PairReason::Limit {
+            Self::Limit(pair.requests[0].clone())
+        } else {
+            Self::Race(pair.requests.clone())
+        }
+    }
 }
 
 impl Plan {
+    /// All pairs, of which that of this case has a `result`.
+    pub(crate) fn pairs_with(&self, case: &Case, result: PairResult) -> Vec<RequestPair> {
+        let mut pairs = self.pairs.clone();
+        let position = self.cases.iter().position(|own| own == case);
+        if let Some(pair) = position.and_then(|index| pairs.get_mut(index)) {
+            pair.result = result;
+            return pairs;
+        }
+        // The plan of a fixed application may lack the case of a stored failure.
+        let (requests, reason) = match case {
+            Case::Race(requests) => (requests.clone(), PairReason::Stored),
+            Case::Limit(name) => ([name.clone(), name.clone()], PairReason::Limit),
+            Case::Interrupt(_) | Case::Record => return pairs,
+        };
+        pairs.push(RequestPair { requests, reason, result });
+        pairs
+    }
+
     pub(crate) fn of(recording: &Recording) -> Self {
         let names = names(&recording.exchanges);
-        let (writers, fixtures) = writers(recording, &names);
-        let race = |pair: [&Writer<'_>; 2]| Case::Race(pair.map(|writer| writer.name.clone()));
-        let mut cases = Vec::from_iter(pairs::choose(&writers).into_iter().map(race));
+        let statements = recording.exchanges.iter().flat_map(|exchange| &exchange.statements);
+        let tables = statements.flat_map(Statement::tables).collect();
+        let (candidates, fixtures) = candidates(recording, &names, &tables);
+        let tests = candidates.iter().map(|each| (each.index, each.test)).collect();
+        let (readers, writers): (Vec<_>, Vec<_>) =
+            candidates.into_iter().partition(|each| each.role == Role::Reader);
+
+        let (pairs, left_out) = pairs::choose(&writers, &readers);
+        let describe = |Pair { requests, reason, .. }: Pair<'_>| RequestPair {
+            requests: requests.map(|each| each.name.clone()),
+            reason,
+            result: PairResult::Untried,
+        };
+        let pairs = Vec::from_iter(pairs.into_iter().map(describe));
+        let mut cases = Vec::from_iter(pairs.iter().map(Case::of));
         let mut size = format!(
             "plan: {} of {} requests may write, which gives {} pairs",
             writers.len(),
@@ -79,7 +140,10 @@ impl Plan {
         );
 
         let mut notes = BTreeSet::new();
-        let successful = writers.iter().filter(|writer| !writer.was_refused);
+        if left_out > 0 {
+            notes.insert(format!("skipped: {left_out} more pairs, which are similar or unlikely"));
+        }
+        let successful = writers.iter().filter(|writer| writer.role == Role::Writer);
         let is_in_process = recording.is_in_process();
         if is_in_process {
             notes.insert("skipped: interruptions, which need a separate server".to_owned());
@@ -102,22 +166,21 @@ impl Plan {
             notes.insert("skipped: the requests over HTTPS or HTTP/2".to_owned());
         }
         let routes = successful.map(|writer| writer.route.clone()).collect();
-        let tests = writers.iter().map(|writer| (writer.index, writer.test)).collect();
-        Self { cases, names, tests, routes, notes, caveat: None }
+        Self { cases, pairs, names, tests, tables, routes, notes, caveat: None }
     }
 }
 
-/// How many cases `protosim test` runs by default: about two for each route.
+/// How many cases `protosim test` runs by default.
 pub(crate) fn first_cases(cases: &[Case]) -> usize {
     let mut routes = BTreeSet::new();
-    let mut needed = 0;
-    for (index, case) in cases.iter().enumerate() {
-        let Case::Race([first, _]) = case else { continue };
-        if routes.insert(first.rsplit_once(" #").map(|(route, _)| route)) {
-            needed = index + 1;
+    let mut double_clicks = 0;
+    for case in cases {
+        if let Case::Race([first, second]) = case {
+            double_clicks += usize::from(first == second);
+            routes.insert(first.rsplit_once(" #").map(|(route, _)| route));
         }
     }
-    (2 * needed).max(FIRST_CASES_MIN).min(cases.len())
+    (double_clicks + FIRST_CASES_PER_ROUTE * routes.len()).max(FIRST_CASES_MIN).min(cases.len())
 }
 
 fn names(exchanges: &[Exchange]) -> Vec<String> {
@@ -132,15 +195,17 @@ fn names(exchanges: &[Exchange]) -> Vec<String> {
     names
 }
 
-/// The requests that may have written, and the routes of the fixtures.
-fn writers<'a>(
+/// The requests that may have written, one reader of each route, and the routes of the fixtures.
+fn candidates<'a>(
     recording: &'a Recording,
     names: &'a [String],
-) -> (Vec<Writer<'a>>, BTreeSet<String>) {
+    tables: &BTreeSet<String>,
+) -> (Vec<Candidate<'a>>, BTreeSet<String>) {
     let direct = recording.direct.iter().filter(|(_, statement)| empties_table(statement));
     let mut resets: Vec<_> = direct.map(|(time, _)| *time).collect();
     let mut fixtures = BTreeSet::new();
-    let mut writers = Vec::new();
+    let mut candidates = Vec::new();
+    let mut position = 0;
     let is_in_process = recording.is_in_process();
     let mut test = None;
     let writing =
@@ -153,36 +218,49 @@ fn writers<'a>(
         if std::mem::replace(&mut test, exchange.test.as_ref()) != exchange.test.as_ref() {
             resets.push(Time::ZERO);
         }
-        let has_writes = exchange.statements.iter().any(is_sql_write);
-        let has_succeeded = exchange.has_succeeded();
-        let was_refused = matches!(exchange.status, Some(400 | 402 | 403 | 409 | 412 | 422));
-        if !(has_succeeded || was_refused) || exchange.request.is_safe() && !has_writes {
-            continue;
-        }
+        let Some(role) = role(exchange) else { continue };
+        let route = exchange.request.route();
         // A function of the database may write, and so may a commit that the test has replaced. So
         // each route gets one chance.
-        if has_succeeded && exchange.has_only_read() && !tried.insert(exchange.request.route()) {
+        let seems_to_read =
+            role == Role::Reader || role == Role::Writer && exchange.has_only_read();
+        if seems_to_read && !tried.insert(route.clone()) {
             continue;
         }
-        if is_fixture(exchange, recording) {
-            fixtures.insert(exchange.request.route());
+        if role != Role::Reader && is_fixture(exchange, recording) {
+            fixtures.insert(route);
             resets.push(exchange.began);
             continue;
         }
-        writers.push(Writer {
+        let is_visible = seems_to_read || exchange.statements.iter().any(is_sql_write);
+        candidates.push(Candidate {
             index,
-            position: writers.len(),
+            position,
             name,
             exchange,
-            route: exchange.request.route(),
+            route,
             test: resets.iter().filter(|time| **time < exchange.began).count(),
-            was_refused,
+            role,
             shape: shape(exchange),
-            footprint: (has_succeeded && (has_writes || exchange.has_only_read()))
+            footprint: (is_visible && role != Role::Refused)
                 .then(|| Footprint::of(&exchange.statements)),
+            lookups: Lookups::of(&exchange.request, &exchange.statements, tables),
         });
+        position += usize::from(role != Role::Reader);
     }
-    (writers, fixtures)
+    (candidates, fixtures)
+}
+
+fn role(exchange: &Exchange) -> Option<Role> {
+    if exchange.is_reader() {
+        // A single statement sees a consistent state.
+        let reads = exchange.statements.iter().filter(|each| !each.tables().is_empty());
+        (exchange.has_succeeded() && reads.count() > 1).then_some(Role::Reader)
+    } else if exchange.has_succeeded() {
+        Some(Role::Writer)
+    } else {
+        matches!(exchange.status, Some(400 | 402 | 403 | 409 | 412 | 422)).then_some(Role::Refused)
+    }
 }
 
 /// Equal for requests that run the same code.

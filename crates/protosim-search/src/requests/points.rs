@@ -21,13 +21,23 @@ use super::recording::is_sql_write;
 pub(crate) struct Footprint {
     used: BTreeSet<String>,
     written: BTreeSet<String>,
+    /// The tables that it reads without a lock, before a write that no constraint decides.
+    checked: BTreeSet<String>,
 }
 
 impl Footprint {
     pub(crate) fn of<'a>(statements: impl IntoIterator<Item = &'a Statement>) -> Self {
         let mut footprint = Self::default();
+        let mut unlocked_reads = BTreeSet::new();
+        let mut is_locked = false;
         for statement in statements {
             let tables = statement.tables();
+            is_locked |= statement.kind == Kind::LockingRead;
+            if statement.kind == Kind::Read && !is_locked {
+                unlocked_reads.extend(tables.iter().cloned());
+            } else if statement.kind == Kind::Write && !is_upsert(statement) {
+                footprint.checked.append(&mut unlocked_reads);
+            }
             if takes_locks(statement) {
                 footprint.written.extend(tables.iter().cloned());
             }
@@ -36,9 +46,33 @@ impl Footprint {
         footprint
     }
 
-    pub(crate) fn conflicts_with(&self, other: &Self) -> bool {
-        !self.written.is_disjoint(&other.used) || !self.used.is_disjoint(&other.written)
+    pub(crate) fn written_tables(&self) -> usize {
+        self.written.len()
     }
+
+    /// The tables that one of the two writes, and the other uses.
+    pub(crate) fn conflicts<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
+        self.written.intersection(&other.used).chain(self.used.intersection(&other.written))
+    }
+
+    pub(crate) fn conflicts_with(&self, other: &Self) -> bool {
+        self.conflicts(other).next().is_some()
+    }
+
+    /// Whether this request relies on an unlocked read that the `other` one could make stale.
+    pub(crate) fn has_check_against(&self, other: &Self) -> bool {
+        !self.checked.is_disjoint(&other.written)
+    }
+
+    /// Whether it also writes the table of that read.
+    pub(crate) fn may_overwrite(&self, other: &Self) -> bool {
+        self.checked.intersection(&other.written).any(|table| self.written.contains(table))
+    }
+}
+
+fn is_upsert(statement: &Statement) -> bool {
+    let text = statement.text.to_uppercase();
+    ["ON CONFLICT", "ON DUPLICATE KEY", "INSERT OR "].iter().any(|phrase| text.contains(phrase))
 }
 
 const fn takes_locks(statement: &Statement) -> bool {
@@ -73,7 +107,7 @@ pub(crate) fn between_reads(own: &Activity, other: &Activity) -> Vec<Point> {
         statement.kind == Kind::Read && Footprint::of([statement]).conflicts_with(&footprint)
     };
     // Before the first of them, a hold would only give a serial order.
-    let reads = (0..last_write.unwrap_or(0)).filter(conflicts).skip(1);
+    let reads = (0..last_write.unwrap_or(own.queries.len())).filter(conflicts).skip(1);
     let mut points = Vec::from_iter(reads.map(|index| before(&own.queries, index)));
     points.extend(locks(own, LockKind::Read, LockHold::Refuse).into_iter().skip(1));
     points

@@ -10,19 +10,19 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use protosim_engine::engine::{Span, Time};
-use protosim_engine::run::{Finding, FindingKind, RouteProgress};
+use protosim_engine::run::{Finding, FindingKind, PairResult};
 use protosim_kernel::LockHold;
 use protosim_traffic::state::State;
 use protosim_traffic::wire::{DatabaseError, Statement};
 
 use super::bookkeeping::unqualified;
-use super::compare::Difference;
+use super::compare::{Difference, Mismatch, MismatchKind};
 use super::points;
 use super::proxy::{Activity, Call, Command, Point, Release};
 use super::recording::is_sql_write;
 use super::report::{self, WrongResult};
 use super::script::{Conclusion, Step};
-use super::trial::{Bench, Result, Trial};
+use super::trial::{Bench, Result, Trial, serial};
 
 /// The statuses with which an application says that it has noticed a conflict.
 const REFUSALS: [u16; 7] = [404, 409, 410, 412, 423, 429, 503];
@@ -51,41 +51,6 @@ struct Race<'a, 'b> {
     conclusion: Conclusion,
 }
 
-/// What has become of a pair.
-#[derive(Clone, Copy)]
-enum Fate {
-    /// This side fails even if it comes first. B often needs something that does not exist yet.
-    Fails(usize),
-    ChangesNothing,
-    NeverOverlaps,
-    NotJudged,
-    Races,
-}
-
-impl Fate {
-    const fn text(self) -> &'static str {
-        match self {
-            Self::Fails(0) => "failed when replayed",
-            Self::Fails(_) => "had only one order",
-            Self::ChangesNothing => "changed no data",
-            Self::NeverOverlaps => "never overlapped",
-            Self::NotJudged => "could not be judged",
-            Self::Races => "raced",
-        }
-    }
-
-    const fn progress(self, side: usize) -> RouteProgress {
-        match self {
-            Self::Fails(0) if side == 0 => RouteProgress::Failed,
-            Self::Fails(_) => RouteProgress::Untried,
-            Self::ChangesNothing => RouteProgress::ChangedNothing,
-            Self::NeverOverlaps => RouteProgress::NeverOverlapped,
-            Self::NotJudged => RouteProgress::NotJudged,
-            Self::Races => RouteProgress::Raced,
-        }
-    }
-}
-
 /// A pair that `is_repeated` has had its holds in an earlier seed, and gets random timing too.
 pub(crate) fn run(bench: &mut Bench<'_>, is_repeated: bool) -> Result<Conclusion> {
     let is_double_click = bench.targets[0].request.bytes == bench.targets[1].request.bytes;
@@ -100,11 +65,7 @@ pub(crate) fn run(bench: &mut Bench<'_>, is_repeated: bool) -> Result<Conclusion
         has_skipped: false,
         conclusion: Conclusion::default(),
     };
-    let result = race.explore(is_repeated)?;
-    race.conclusion.count("pairs", result.text());
-    for (side, target) in race.bench.targets.iter().enumerate() {
-        race.conclusion.counts.advance_route(target.request.route(), result.progress(side));
-    }
+    race.conclusion.result = race.explore(is_repeated).map(Some)?;
     for table in race.tolerated.take() {
         let note = format!("tolerated: races in `{table}`, which looks like a log");
         race.conclusion.counts.notes.insert(note);
@@ -118,46 +79,60 @@ fn statuses(trial: &Trial) -> [Option<u16>; 2] {
 }
 
 fn duration(call: &Call) -> Span {
-    call.ended.map_or(Span::ZERO, |ended| ended.since(call.sent))
+    call.finished.or(call.ended).map_or(Span::ZERO, |end| end.since(call.sent))
 }
 
 impl Race<'_, '_> {
-    fn explore(&mut self, is_repeated: bool) -> Result<Fate> {
+    fn explore(&mut self, is_repeated: bool) -> Result<PairResult> {
         // B comes first, because it fails more often.
         for first in (0..self.orders).rev() {
-            let trial = self.bench.run(self.bench.serial(&[first, 1 - first], Span::ZERO))?;
-            if let Some(problem) = &trial.log.problem {
+            let trial =
+                self.bench.run(serial(self.bench.config, &[first, 1 - first], Span::ZERO))?;
+            if let Some(problem) = trial.log.obstacle() {
                 self.conclusion.counts.notes.insert(format!("not judged: {problem}"));
                 self.conclusion.caveat =
-                    Some("a race: its requests would share objects of the test");
-                return Ok(Fate::NotJudged);
+                    Some("a race: its requests would share objects or a connection of the test");
+                return Ok(PairResult::NotJudged);
             }
             if !trial.call(first).has_succeeded() {
-                return Ok(Fate::Fails(first));
+                if first == 1 {
+                    return Ok(PairResult::OneOrder);
+                }
+                let route = self.bench.targets[0].request.route();
+                let response = report::response(trial.call(0));
+                self.conclusion
+                    .counts
+                    .notes
+                    .insert(format!("not replayed: {route} gets {response}"));
+                return Ok(PairResult::NotRepeatable);
             }
             self.serial.insert(0, trial);
         }
-        if self.serial.iter().all(|trial| trial.state.changes_since(self.bench.before).is_empty()) {
-            return Ok(Fate::ChangesNothing);
+        if self.changes_nothing()? {
+            return Ok(PairResult::ChangedNothing);
         }
 
         // A hold before a write blames the request that is at fault, and one before a commit may
         // blame the other. So the latter come only if the former show nothing.
         let bookkeeping = self.bench.bookkeeping;
+        let sides = Vec::from_iter(0..self.orders);
+        let (readers, writers): (Vec<_>, Vec<_>) =
+            sides.iter().partition(|side| self.bench.targets[**side].only_reads);
         for wants_commits in [false, true] {
             if self.wrong_results() == 0 {
-                self.try_holds(|own, other| {
+                self.try_holds(&writers, |own, other| {
                     let mut points = points::for_race(own, other, bookkeeping);
                     points.retain(|point| point.is_commit() == wants_commits);
                     points
                 })?;
             }
         }
-        if self.has_conflicted && self.wrong_results() == 0 {
-            self.try_holds(points::between_reads)?;
+        if self.wrong_results() == 0 {
+            let held = if self.has_conflicted { &sides } else { &readers };
+            self.try_holds(held, points::between_reads)?;
         }
         if self.has_skipped && self.wrong_results() == 0 {
-            self.try_holds(|own, _| points::before_transactions(own))?;
+            self.try_holds(&writers, |own, _| points::before_transactions(own))?;
         }
         if is_repeated || self.conclusion.counts.overlapping_runs == 0 {
             self.try_without_hold()?;
@@ -165,13 +140,35 @@ impl Race<'_, '_> {
         if self.has_skipped && self.conclusion.findings.is_empty() {
             self.conclusion.caveat =
                 Some("a schedule in which SQLite refused a lock: use the database that you deploy");
-            return Ok(Fate::NotJudged);
+            return Ok(PairResult::NotJudged);
         }
         if self.conclusion.counts.overlapping_runs == 0 {
             self.conclusion.caveat = Some("a race: the server handled the requests one at a time");
-            return Ok(Fate::NeverOverlaps);
+            return Ok(PairResult::NeverOverlapped);
         }
-        Ok(Fate::Races)
+        Ok(if self.conclusion.findings.is_empty() {
+            PairResult::Passed
+        } else {
+            PairResult::Failed
+        })
+    }
+
+    /// The second click on a toggle undoes the first, so the first request must also count alone.
+    fn changes_nothing(&mut self) -> Result<bool> {
+        let before = self.bench.before;
+        let is_unchanged = |state: &State| state.changes_since(before).is_empty();
+        if !self.serial.iter().all(|trial| is_unchanged(&trial.state)) {
+            return Ok(false);
+        }
+        Ok(is_unchanged(&self.run_alone(0)?.state))
+    }
+
+    fn run_alone(&mut self, side: usize) -> Result<&Trial> {
+        if self.alone[side].is_none() {
+            self.alone[side] =
+                Some(self.bench.run(serial(self.bench.config, &[side], Span::ZERO))?);
+        }
+        Ok(self.alone[side].as_ref().expect("it has just run"))
     }
 
     fn wrong_results(&self) -> usize {
@@ -179,9 +176,13 @@ impl Race<'_, '_> {
         findings.filter(|finding| finding.kind == FindingKind::NotLinearizable).count()
     }
 
-    /// Holds each request at the points that `choose` finds in its activity and the other's.
-    fn try_holds(&mut self, choose: impl Fn(&Activity, &Activity) -> Vec<Point>) -> Result<()> {
-        for held in 0..self.orders {
+    /// Holds each of these sides at the points that `choose` finds in its activity and the other's.
+    fn try_holds(
+        &mut self,
+        sides: &[usize],
+        choose: impl Fn(&Activity, &Activity) -> Vec<Point>,
+    ) -> Result<()> {
+        for &held in sides {
             let [own, other] = [held, 1 - held].map(|side| &self.undisturbed(side).activity);
             let known = self.wrong_results();
             for point in self.bench.sample(choose(own, other), &mut self.conclusion) {
@@ -262,6 +263,12 @@ impl Race<'_, '_> {
         if finding.is_some() && self.learn_noise(trial.ended.since(Time::ZERO))? {
             finding = self.check(trial)?;
         }
+        if finding.is_some() && self.may_follow_tasks(trial)? {
+            finding = None;
+        }
+        if trial.log.is_unfinished() {
+            self.conclusion.caveat = Some("the end of a background task that takes over 30s");
+        }
         if has_overlapped || finding.is_some() {
             self.conclusion.counts.overlapping_runs = 1;
             self.conclusion.count("schedules", "overlapped");
@@ -271,6 +278,26 @@ impl Race<'_, '_> {
             self.conclusion.report(finding, &trial.steps);
         }
         Ok(())
+    }
+
+    /// A request that comes after the response to another one may also come after its background tasks.
+    /// Returns whether that order explains a trial.
+    fn may_follow_tasks(&mut self, trial: &Trial) -> Result<bool> {
+        let [first, second] = &trial.log.calls[..] else { return Ok(false) };
+        if first.finished == first.ended || first.ended.is_none_or(|ended| ended > second.sent) {
+            return Ok(false);
+        }
+        let reference = self.bench.run(vec![
+            Step::send(first.side),
+            Step::AwaitResponses,
+            Step::AwaitBackground,
+            Step::send(second.side),
+            Step::AwaitResponses,
+        ])?;
+        self.serial.push(reference);
+        let finding = self.check(trial);
+        self.serial.pop();
+        Ok(finding?.is_none())
     }
 
     /// Runs variants that last longer than `length`, so that they have the same background work.
@@ -314,14 +341,19 @@ impl Race<'_, '_> {
             [false, false] => self.bench.before,
             [_, has_second_won] => {
                 let side = usize::from(has_second_won) % self.orders;
-                if self.alone[side].is_none() {
-                    self.alone[side] =
-                        Some(self.bench.run(self.bench.serial(&[side], Span::ZERO))?);
-                }
+                self.run_alone(side)?;
                 &self.alone[side].as_ref().expect("it has just run").state
             }
         };
-        Ok(self.difference(&trial.state, expected).is_empty())
+        // An application may log its exceptions in a table, which no serial order then changes.
+        let changes =
+            self.serial.iter().flat_map(|each| each.state.changes_since(self.bench.before));
+        let usual = BTreeSet::from_iter(changes.map(|change| change.table));
+        let has_crashed = trial.log.calls.iter().any(|call| self.is_error(call));
+        let is_error_log = |Mismatch { table, kind, .. }: &Mismatch| {
+            has_crashed && matches!(kind, MismatchKind::Extra { .. }) && !usual.contains(table)
+        };
+        Ok(self.difference(&trial.state, expected).0.iter().all(is_error_log))
     }
 
     /// How two states differ, apart from the tables that only keep track of the others.

@@ -48,7 +48,7 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    const fn new(request: Rc<Request>, server: Server, began: Time) -> Self {
+    pub(super) const fn new(request: Rc<Request>, server: Server, began: Time) -> Self {
         Self {
             request,
             server,
@@ -64,6 +64,11 @@ impl Exchange {
     /// After 307 or 308, the client sends the same request elsewhere.
     pub(crate) fn has_succeeded(&self) -> bool {
         self.status.is_some_and(|status| status < 307)
+    }
+
+    /// Whether its method promises to change nothing, and its statements keep that promise.
+    pub(crate) fn is_reader(&self) -> bool {
+        self.request.is_safe() && !self.statements.iter().any(is_sql_write)
     }
 
     /// Whether it seems to have written nothing, like a form that shows an error.
@@ -156,7 +161,10 @@ impl Recorder {
                 let library = RunnerVersion { runner: runner.clone(), version: version.clone() };
                 self.recording.unattached_plugins.insert(UnattachedPlugin::Requests(library));
             }
-            Report::Error { .. } | Report::Origin(_) | Report::Serving => {}
+            Report::Error { .. }
+            | Report::Finished { .. }
+            | Report::Origin(_)
+            | Report::Serving => {}
         }
     }
 

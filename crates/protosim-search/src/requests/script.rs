@@ -12,10 +12,10 @@ use protosim_cluster::suite::UnattachedPlugin;
 use protosim_cluster::workload::{Coordinator, Due, Judgement};
 use protosim_cluster::{Run, Simulation, not_ready};
 use protosim_engine::engine::{Intervention, NodeIndex, Span, Time};
-use protosim_engine::run::{ExperimentCounts, Finding, FindingKind};
+use protosim_engine::run::{ExperimentCounts, Finding, FindingKind, PairResult};
 
 use super::compare::Difference;
-use super::proxy::{Command, Release, TrialProxy};
+use super::proxy::{Call, Command, Release, TrialProxy};
 use super::report;
 
 const POLL_INTERVAL: Span = Span::from_ms(1);
@@ -29,6 +29,9 @@ const QUIET_TIMEOUT: Span = Span::from_ms(500);
 /// Longer than the usual timeouts of locks and connection pools.
 const RESPONSE_TIMEOUT: Span = Span::from_secs(90);
 
+/// A background task may run forever.
+const BACKGROUND_TIMEOUT: Span = Span::from_secs(30);
+
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Tell(Command),
@@ -41,6 +44,8 @@ pub(crate) enum Step {
     AwaitOvertaking(Span),
     /// Waits for all responses, and for the work that follows them.
     AwaitResponses,
+    /// Waits for the background tasks of an application in the suite's process.
+    AwaitBackground,
     /// Ends the script if the latest request has failed.
     RequireSuccess,
     /// Sends the latest request again if it has failed, unless a retry was refused for good.
@@ -67,6 +72,8 @@ pub(crate) struct Conclusion {
     /// The steps of the trial that the seed shows.
     pub(crate) steps: Vec<Step>,
     pub(crate) findings: Vec<Finding>,
+    /// `None` unless a race has come to its end.
+    pub(crate) result: Option<PairResult>,
     pub(crate) unknown: Option<String>,
     pub(crate) caveat: Option<&'static str>,
     pub(crate) counts: ExperimentCounts,
@@ -119,6 +126,10 @@ impl Player {
         self.remaining.is_empty()
     }
 
+    pub(crate) const fn last_step_at(&self) -> Time {
+        self.since
+    }
+
     fn play(&mut self, run: &mut Run<'_>) -> Due {
         let now = run.world.now();
         let Some(step) = self.remaining.front() else { return Ok(None) };
@@ -143,6 +154,7 @@ impl Player {
         let is_open = proxy.calls.iter().any(|call| call.ended.is_none());
         let last_end = proxy.calls.iter().filter_map(|call| call.ended).fold(self.since, Time::max);
         let is_working = is_open || silence < QUIET && now.since(last_end) < QUIET_TIMEOUT;
+        let has_background = proxy.is_unfinished() && waited < BACKGROUND_TIMEOUT;
         Ok(match *step {
             Step::Pause(span) => waited < span,
             Step::AwaitHold | Step::AwaitResponses if is_open && waited > RESPONSE_TIMEOUT => {
@@ -158,10 +170,14 @@ impl Player {
                 }));
             }
             Step::AwaitServing => !proxy.is_serving && waited < RESPONSE_TIMEOUT,
-            Step::AwaitHold => proxy.hold.is_none() && is_working,
+            Step::AwaitHold => proxy.hold.is_none() && (is_working || has_background),
+            Step::AwaitBackground => has_background,
             Step::AwaitResponses => is_working,
             Step::AwaitOvertaking(patience) => {
-                let is_running = proxy.calls.last().is_some_and(|call| call.ended.is_none());
+                // Only a background task waits for the tasks of the other request.
+                let is_task_held = proxy.calls[0].ended.is_some();
+                let end = |call: &Call| if is_task_held { call.finished } else { call.ended };
+                let is_running = proxy.calls.last().is_some_and(|call| end(call).is_none());
                 let limit = if is_running { patience } else { QUIET.percent(20) };
                 silence < limit && waited < patience.times(2)
             }
@@ -213,6 +229,7 @@ impl Player {
             | Step::AwaitHold
             | Step::AwaitOvertaking(_)
             | Step::AwaitResponses
+            | Step::AwaitBackground
             | Step::AwaitReady(..) => {}
         }
     }

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::bookkeeping::{Bookkeeping, unqualified};
 use super::compare::Comparer;
 use super::proxy::{Call, Command, Point, Target, TrialProxy};
+use super::recording::Server;
 use super::script::{Conclusion, Player, QUIET, Step};
 
 /// A bulk request may have thousands of points. Each seed tries this many, and later ones others.
@@ -122,30 +123,69 @@ pub(crate) fn script(config: &Config, targets: &[Target], conclusion: Conclusion
     Script { proxy: Box::new(proxy), coordinator: Box::new(Player::new(conclusion, epilogue)) }
 }
 
-impl Bench<'_> {
-    fn start(&mut self, steps: &[Step]) -> Simulation {
-        let conclusion = Conclusion { steps: steps.to_vec(), ..Conclusion::default() };
-        self.snapshot.start(self.scenario, script(self.config, self.targets, conclusion))
+/// Takes the `steps`, but not the end of the run, so that a snapshot of it can begin other trials.
+pub(crate) fn play(
+    snapshot: &mut Snapshot,
+    scenario: &Scenario,
+    targets: &[Target],
+    steps: Vec<Step>,
+) -> Simulation {
+    let proxy = TrialProxy::new(NodeIndex::new(snapshot.config().names.servers), targets.to_vec());
+    let player = Player::new(Conclusion { steps, ..Conclusion::default() }, None);
+    let script = Script { proxy: Box::new(proxy), coordinator: Box::new(player) };
+    let mut run = snapshot.start(scenario, script);
+    let mut time = Time::ZERO;
+    while !run.has_ended() && (time == Time::ZERO || !run.coordinator::<Player>().is_done()) {
+        time = time.plus(QUIET);
+        run.run_until(time);
     }
+    run
+}
 
-    pub(crate) fn run(&mut self, steps: Vec<Step>) -> Result<Trial> {
-        let mut run = self.start(&steps);
-        run.run_until(Time::MAX);
-        // The run of the seed repeats these steps, and so reports a crash like any other run.
-        if run.has_violation() || !run.coordinator::<Player>().is_done() {
-            let reason = format!("a trial has ended early: {}", run.interruption());
-            return Err(Box::new(Conclusion { steps, ..Conclusion::unknown(reason) }));
+/// Fails if a run has not taken all its `steps`. The run of the seed then repeats them, and so reports
+/// a crash like any other run.
+pub(crate) fn require_completion(run: &mut Simulation, steps: &[Step]) -> Result<()> {
+    if run.has_violation() || !run.coordinator::<Player>().is_done() {
+        let reason = format!("a trial has ended early: {}", run.interruption());
+        return Err(Box::new(Conclusion { steps: steps.to_vec(), ..Conclusion::unknown(reason) }));
+    }
+    Ok(())
+}
+
+/// The steps that send these requests one at a time, until one fails.
+pub(crate) fn serial(config: &Config, sides: &[usize], gap: Span) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for side in sides {
+        if !steps.is_empty() {
+            steps.extend([Step::RequireSuccess, Step::Pause(gap.max(config.load.settle))]);
         }
+        steps.extend([Step::send(*side), Step::AwaitResponses]);
+    }
+    steps
+}
+
+impl Bench<'_> {
+    pub(crate) fn run(&mut self, mut steps: Vec<Step>) -> Result<Trial> {
+        let is_in_process = self.targets[0].server == Server::InProcess;
+        if is_in_process {
+            steps.push(Step::AwaitBackground);
+        }
+        // The suite must stay alive until the data has been read, since it may run its own database.
+        let mut run = play(self.snapshot, self.scenario, self.targets, steps.clone());
+        if !is_in_process {
+            run.run_until(Time::MAX);
+        }
+        require_completion(&mut run, &steps)?;
         let mut log = run.world().monitor().proxy::<TrialProxy>().clone();
         for query in log.calls.iter_mut().flat_map(|call| &mut call.activity.queries) {
             self.bookkeeping.discount(&mut query.statement);
         }
         let statuses = Vec::from_iter(log.calls.iter().map(Call::status));
-        tracing::debug!(?steps, ?statuses, ended = %run.now(), "a trial");
+        let ended = run.coordinator::<Player>().last_step_at();
+        tracing::debug!(?steps, ?statuses, %ended, "a trial");
         // Reading the data costs as much as a request, and a serial order that fails needs none.
         let is_abandoned = steps.iter().any(|step| matches!(step, Step::RequireSuccess))
             && log.calls.first().is_some_and(|call| !call.has_succeeded());
-        let ended = run.now();
         let state = if is_abandoned { State::default() } else { self.storage.read(&mut run)? };
         Ok(Trial { steps, log, ended, state })
     }
@@ -153,23 +193,16 @@ impl Bench<'_> {
     /// The committed data while the first request waits at a point, if it gets there.
     pub(crate) fn state_at(&mut self, point: &Point) -> Option<State> {
         let hold = Step::Tell(Command::HoldAt(point.clone()));
-        let mut run = self.start(&[hold, Step::send(0), Step::AwaitHold]);
+        let conclusion = Conclusion {
+            steps: vec![hold, Step::send(0), Step::AwaitHold],
+            ..Conclusion::default()
+        };
+        let mut run =
+            self.snapshot.start(self.scenario, script(self.config, self.targets, conclusion));
         while !run.has_ended() && run.world().monitor().proxy::<TrialProxy>().hold.is_none() {
             run.run_until(run.now().plus(QUIET));
         }
         self.storage.read(&mut run).ok()
-    }
-
-    /// The steps that send these requests one at a time, unless the first one fails.
-    pub(crate) fn serial(&self, sides: &[usize], gap: Span) -> Vec<Step> {
-        let mut steps = Vec::new();
-        for side in sides {
-            if !steps.is_empty() {
-                steps.extend([Step::RequireSuccess, Step::Pause(gap.max(self.config.load.settle))]);
-            }
-            steps.extend([Step::send(*side), Step::AwaitResponses]);
-        }
-        steps
     }
 
     /// Runs a *variant* of a serial trial: the same requests later, with other random numbers, and
@@ -180,8 +213,12 @@ impl Bench<'_> {
         let second = Span::from_ms(1_100);
         let sides = Vec::from_iter(original.log.calls.iter().map(|call| call.side));
         let seed = self.scenario.seed.derive("twin", delay.as_ns()).number();
-        let mut steps = vec![Step::Tell(Command::Reseed(seed)), Step::Pause(second)];
-        steps.extend(self.serial(&sides, second));
+        let mut steps = vec![
+            Step::Tell(Command::Reseed(seed)),
+            Step::Tell(Command::ReseedSuite),
+            Step::Pause(second),
+        ];
+        steps.extend(serial(self.config, &sides, second));
         steps.push(Step::Pause(delay));
         let variant = self.run(steps)?;
         if variant.log.calls.iter().map(Call::status).eq(original

@@ -60,17 +60,23 @@ impl Request {
         }))
     }
 
-    /// The same request with another target and other headers, which must keep its framing.
+    /// The same method with another target, other headers and another body, whose length it sets.
     #[must_use]
-    pub fn readdressed(&self, target: String, headers: Vec<(String, String)>) -> Self {
+    pub fn rewritten(
+        &self,
+        target: String,
+        mut headers: Vec<(String, String)>,
+        body: Vec<u8>,
+    ) -> Self {
+        let framing = ["Content-Length", "Transfer-Encoding"];
+        headers.retain(|(name, _)| !framing.iter().any(|other| name.eq_ignore_ascii_case(other)));
+        headers.push(("Content-Length".to_owned(), body.len().to_string()));
         let mut head = format!("{} {target} HTTP/1.1\r\n", self.method);
         for (name, value) in &headers {
             head += &format!("{name}: {value}\r\n");
         }
-        let end = self.bytes.windows(4).position(|bytes| bytes == b"\r\n\r\n");
-        let framed_body = end.map_or(&[][..], |end| &self.bytes[end + 4..]);
-        let bytes = [head.as_bytes(), b"\r\n", framed_body].concat();
-        Self { target, headers, bytes, ..self.clone() }
+        let bytes = [head.as_bytes(), b"\r\n", &body].concat();
+        Self { target, headers, body, bytes, ..self.clone() }
     }
 
     /// The first value of a header, whose name may have any case.

@@ -4,11 +4,13 @@
 //! they do not reveal what a trigger or a function writes.
 
 mod brief;
+mod conditions;
 mod lexer;
 
 use std::collections::BTreeSet;
 
 pub(crate) use self::brief::brief;
+pub(crate) use self::conditions::conditions;
 pub(crate) use self::lexer::{Class, Dialect, Token, tokens};
 use crate::wire::Kind;
 

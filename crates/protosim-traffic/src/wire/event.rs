@@ -79,6 +79,17 @@ pub enum Kind {
     Other,
 }
 
+/// A value by which a statement chooses rows, or by which a row that it writes refers to another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Condition {
+    /// The table, as in [`Statement::tables`].
+    pub table: String,
+    /// The column that must have the value.
+    pub column: String,
+    /// The value, without quotes.
+    pub value: String,
+}
+
 /// The end of a server's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
@@ -156,6 +167,14 @@ impl Statement {
             Some(dialect) => sql::tables(&sql::tokens(&self.text, dialect), dialect),
             None => redis_commands::keys(&self.text, &self.parameters),
         }
+    }
+
+    /// Its conditions `column = value` and `column IN (values)`, and the values that it writes to
+    /// columns such as `post_id`. A Redis command has none.
+    #[must_use]
+    pub fn conditions(&self) -> Vec<Condition> {
+        let Some(dialect) = self.dialect() else { return Vec::new() };
+        sql::conditions(&sql::tokens(&self.bound(), dialect), dialect)
     }
 
     /// Whether its success makes writes visible to other connections.

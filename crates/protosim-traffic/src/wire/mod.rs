@@ -15,6 +15,6 @@ mod sqlite;
 
 pub use self::decoder::Decoded;
 pub(crate) use self::decoder::Decoder;
-pub use self::event::{DatabaseError, Done, Engine, Event, Kind, Reply, Statement};
+pub use self::event::{Condition, DatabaseError, Done, Engine, Event, Kind, Reply, Statement};
 pub(crate) use self::session::{Account, Fact};
 pub use self::sqlite::SqliteSessions;

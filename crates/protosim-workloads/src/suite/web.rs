@@ -42,7 +42,9 @@ pub(super) fn event(line: &str) -> Option<Event> {
         Report::Statement { .. } => "executes a statement in SQLite",
         Report::Problem { .. } => "cannot record a request",
         Report::Unsupported { .. } => "imports a library that its plugin cannot patch",
-        Report::Error { .. } | Report::Origin(_) | Report::Serving => return None,
+        Report::Error { .. } | Report::Finished { .. } | Report::Origin(_) | Report::Serving => {
+            return None;
+        }
     };
     Some(Event::Reported { text: text.to_owned(), data: Arc::new(report) })
 }

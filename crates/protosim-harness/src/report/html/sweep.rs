@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::{self, signature};
+use protosim_engine::run::RequestPair;
 use protosim_engine::system::System;
 use serde_json::{Value, json};
 
@@ -45,6 +46,7 @@ pub fn sweep(
     let slowest = summary.slowest.iter().map(|(ns, seed)| (seed_string(*seed), ns, command(*seed)));
 
     let table = context.additions.table.as_ref().map(|own| table(own, summary, link));
+    let table = table.or_else(|| pair_table(&summary.effects.experiments.pairs));
 
     let searched = context.searched(summary);
     let sweep = json!({
@@ -93,6 +95,15 @@ fn table(table: &Table, summary: &Summary, link: &dyn Fn(&Failure) -> String) ->
     };
     let rows = table.rows.iter().map(|row| row.iter().map(cell).collect::<Value>());
     json!({ "title": table.title, "columns": table.columns, "rows": rows.collect::<Value>() })
+}
+
+/// The pairs of a search for web races, in the form of [`table`].
+fn pair_table(pairs: &[RequestPair]) -> Option<Value> {
+    let row =
+        |pair: &RequestPair| json!([[pair.title()], [pair.reason.text()], [pair.result.text()]]);
+    let rows: Value = pairs.iter().map(row).collect();
+    let columns = ["Requests", "Why", "Result"];
+    (!pairs.is_empty()).then(|| json!({ "title": "Pairs", "columns": columns, "rows": rows }))
 }
 
 /// Seeds are strings, because JavaScript rounds numbers above 2^53.

@@ -37,10 +37,20 @@ impl TrialProxy {
             Report::Serving => self.is_serving = true,
             Report::Problem { reason } => self.problem = Some(reason),
             Report::Origin(origin) => self.origin = Some(origin),
-            Report::Response { call: Some(index), message, .. } if index < self.calls.len() => {
+            Report::Response { call: Some(index), message, goes_on, .. }
+                if index < self.calls.len() =>
+            {
                 let request = &self.targets[self.calls[index].side].request;
                 let response = Response::parse(&in_process::decode(&message), request, true);
                 self.end_call(index, machine, response);
+                if goes_on {
+                    self.calls[index].finished = None;
+                }
+            }
+            Report::Finished { call } => {
+                if let Some(call) = self.calls.get_mut(call) {
+                    call.finished = Some(now);
+                }
             }
             Report::Statement { connection, sql, .. } => {
                 let link = Link::Sqlite(connection);

@@ -19,13 +19,15 @@ use protosim_engine::engine::{NodeIndex, Time};
 use protosim_kernel::{Control, LockHold, LockKind, TcpClient};
 use protosim_traffic::http::{Request, Response};
 use protosim_traffic::in_process::{Command as PluginCommand, Origin, Report, encode};
-use protosim_traffic::wire::{DatabaseError, Event, Reply, SqliteSessions, Statement};
+use protosim_traffic::wire::{DatabaseError, Event, Kind, Reply, SqliteSessions, Statement};
 use protosim_traffic::{ConnectionId, Side};
 
-use super::recording::Server;
+use super::recording::{Server, is_sql_write};
 
 /// Below the ephemeral ports, so no connection of the suite has had it.
 const FIRST_PORT: u16 = 20_000;
+
+const OPEN_TRANSACTION: &str = "requests that run inside an open transaction of their test. Give the application a connection pool of its own";
 
 /// A request, and where the suite has sent it.
 #[derive(Clone, Debug)]
@@ -35,6 +37,10 @@ pub(crate) struct Target {
     pub(crate) test: Option<String>,
     /// Whether the suite got a redirect. A form that answers with 200 instead shows an error.
     pub(crate) redirects: bool,
+    /// Whether it has changed nothing in the suite, as its method promises.
+    pub(crate) only_reads: bool,
+    /// How often it has been sent since the state in which the suite has sent it.
+    pub(crate) earlier_calls: usize,
 }
 
 /// A connection to a database.
@@ -80,7 +86,9 @@ pub(crate) struct Call {
     /// Which request of the case it sends.
     pub(crate) side: usize,
     pub(crate) sent: Time,
+    /// When it got its response, and when its background tasks were done too.
     pub(crate) ended: Option<Time>,
+    pub(crate) finished: Option<Time>,
     pub(crate) response: Option<Response>,
     pub(crate) activity: Activity,
     is_success: bool,
@@ -162,6 +170,8 @@ pub(crate) enum Command {
     StopServing,
     /// Give the servers other random numbers.
     Reseed(u64),
+    /// Also change the generators that the suite's process has seeded already.
+    ReseedSuite,
     HoldAt(Point),
     Send(usize),
     Release(Release),
@@ -178,7 +188,7 @@ pub(crate) struct TrialProxy {
     pub(crate) active_at: Time,
     /// Whether the suite's process has become a server in this run, and what went wrong then.
     pub(crate) is_serving: bool,
-    pub(crate) problem: Option<String>,
+    problem: Option<String>,
     awaited: Option<Point>,
     is_suite_stopped: bool,
     /// The index of the call that has last used each connection.
@@ -213,6 +223,29 @@ impl TrialProxy {
         self.targets.first().is_some_and(|target| target.server == Server::InProcess)
     }
 
+    /// Whether a call has no response yet, or still has background tasks.
+    pub(crate) fn is_unfinished(&self) -> bool {
+        self.calls.iter().any(|call| call.finished.is_none())
+    }
+
+    /// What keeps the requests from running as those of a real server would.
+    pub(crate) fn obstacle(&self) -> Option<&str> {
+        // Nobody else can see such a write, and two requests would share one transaction.
+        let is_in_foreign_transaction = |call: &Call| {
+            let queries = &call.activity.queries;
+            let is_ended = |link: Link| {
+                let mut own = queries.iter().filter(|query| query.link == link);
+                own.any(|query| matches!(query.statement.kind, Kind::Commit | Kind::Rollback))
+            };
+            queries.iter().any(|Query { statement, link, .. }| {
+                statement.in_transaction && is_sql_write(statement) && !is_ended(*link)
+            })
+        };
+        let is_open =
+            self.is_in_process() && self.calls.first().is_some_and(is_in_foreign_transaction);
+        self.problem.as_deref().or_else(|| is_open.then_some(OPEN_TRANSACTION))
+    }
+
     /// The call that has acted on a stale read. That is the held one, unless it had done its writes,
     /// or has made the other one wait for a lock.
     pub(crate) fn culprit(&self) -> &Call {
@@ -235,10 +268,11 @@ impl TrialProxy {
         if !self.calls.is_empty() {
             self.awaited = None;
         }
-        let Target { request, server, .. } = &self.targets[side];
+        let Target { request, server, earlier_calls, .. } = &self.targets[side];
         let call = self.calls.len();
         let client = if let Server::At(server) = server {
-            let port = FIRST_PORT + u16::try_from(call).expect("a trial has few calls");
+            let port =
+                FIRST_PORT + u16::try_from(earlier_calls + call).expect("a trial has few calls");
             let local = SocketAddrV4::new(address(self.client.number()), port);
             let (client, syn) = TcpClient::connect(local, *server, request.bytes.clone());
             machine.outbox.push(syn);
@@ -255,6 +289,7 @@ impl TrialProxy {
             side,
             sent,
             ended: None,
+            finished: None,
             response: None,
             activity,
             is_success: false,
@@ -291,6 +326,7 @@ impl TrialProxy {
         let now = Time::from_ns(machine.now);
         call.response = response;
         call.ended = Some(now);
+        call.finished = Some(now);
         self.note_progress(index, now);
     }
 
@@ -309,8 +345,9 @@ impl TrialProxy {
         }
         let previous = link.and_then(|link| self.owners.get(&link)).copied();
         let mut candidates = previous.into_iter().chain(0..=last);
-        let open = candidates.find(|index| self.calls[*index].ended.is_none());
-        open.or_else(|| (0..=last).max_by_key(|index| self.calls[*index].ended))
+        let open = candidates.clone().find(|index| self.calls[*index].ended.is_none());
+        let busy = candidates.find(|index| self.calls[*index].finished.is_none());
+        open.or(busy).or_else(|| (0..=last).max_by_key(|index| self.calls[*index].ended))
     }
 
     /// Logs a message from the client of a connection. Returns whether it is at the awaited point.
@@ -494,6 +531,9 @@ impl Proxy for TrialProxy {
             }
             Command::Serve if node == self.client => Self::begin_serving(machine),
             Command::Reseed(seed) => machine.kernel.reseed(seed ^ u64::from(node.number())),
+            Command::ReseedSuite if node == self.client && self.is_in_process() => {
+                in_process::tell(machine, &PluginCommand::Reseed);
+            }
             Command::HoldAt(point) => {
                 self.awaited = Some(point.clone());
                 if let Point::Lock { node: owner, kind, earlier, hold } = *point
@@ -505,7 +545,7 @@ impl Proxy for TrialProxy {
             }
             Command::Send(side) if node == self.client => self.send(*side, machine),
             Command::Release(how) => return self.release(node, machine, *how),
-            Command::Disconnect | Command::Serve | Command::Send(_) => {}
+            Command::Disconnect | Command::ReseedSuite | Command::Serve | Command::Send(_) => {}
         }
         Vec::new()
     }

@@ -11,12 +11,14 @@ mod rows;
 mod timeline;
 
 use protosim_cluster::oracle::{Checked, Property};
+use protosim_engine::format::counted;
 use protosim_engine::run::{Description, Finding, FindingKind, Labeled, Part};
 use protosim_traffic::in_process::Origin;
 use protosim_traffic::wire::DatabaseError;
 
 use self::anomaly::Anomaly;
 pub(crate) use self::rows::sort as sort_rows;
+pub(crate) use self::timeline::response;
 use crate::requests::compare::Difference;
 use crate::requests::proxy::{Call, Target, TrialProxy};
 use crate::requests::recording::Server;
@@ -170,6 +172,9 @@ pub(crate) fn describe(headline: &str, log: &TrialProxy, difference: &Difference
         }
         Some(other) => text += &format!("\nB: {}", request(other)),
         None => {}
+    }
+    if let earlier @ 1.. = log.targets[0].earlier_calls {
+        text += &format!("\nBefore them, it was sent {}", counted(earlier as u64, "time"));
     }
     if let Some(test) = &log.targets[0].test {
         text += &format!("\nAs in {}", abridge(test, Description::COLUMNS - "As in ".len()));

@@ -205,7 +205,7 @@ fn statement(query: &Query, columns: &BTreeSet<String>) -> String {
 }
 
 /// The status, and for a failure the start of the body.
-fn response(call: &Call) -> String {
+pub(crate) fn response(call: &Call) -> String {
     let has_database_error = call.activity.queries.iter().any(|query| query.error().is_some());
     if call.has_succeeded() || has_database_error {
         return status(call);
