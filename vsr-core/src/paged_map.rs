@@ -249,7 +249,7 @@ impl Page {
         self.is_saved
     }
 
-    /// The same page, which an earlier checkpoint contains.
+    /// Returns a copy of this page that is marked as contained in an earlier checkpoint.
     pub(crate) fn saved(&self) -> Self {
         Self { is_saved: true, ..self.clone() }
     }

@@ -31,7 +31,7 @@ pub enum Expected {
     Header(Header),
     /// The checksum, from the following entry.
     Checksum(Checksum),
-    /// Neither, because the following entry is unknown too.
+    /// Neither the header nor the checksum is known, because the following entry is unknown too.
     Unknown,
 }
 

@@ -61,7 +61,7 @@ pub trait StateMachine {
         None
     }
 
-    /// The same map as [`StateMachine::paged`].
+    /// Mutable access to the map that [`StateMachine::paged`] returns.
     fn paged_mut(&mut self) -> Option<&mut PagedMap> {
         None
     }

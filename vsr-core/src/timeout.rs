@@ -35,8 +35,10 @@ const TIMEOUT_COUNT: usize = 10;
 /// value, plus half of that as jitter.
 pub const BACKOFF_DOUBLINGS_MAX: u32 = 3;
 
-/// The same for [`Timeout::AbandonViewChange`]. A view can only start if all replicas wait for
-/// several writes in sequence, and their disks may be much slower than the timeouts expect.
+/// The maximum number of doublings of [`Timeout::AbandonViewChange`].
+///
+/// A view can only start if all replicas wait for several writes in sequence, and their disks may
+/// be much slower than the timeouts expect.
 pub const VIEW_DOUBLINGS_MAX: u32 = 5;
 
 impl Timeout {

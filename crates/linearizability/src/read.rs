@@ -93,7 +93,8 @@ pub struct Recording {
     pub completed: usize,
     /// Writes that had no effect, as the file says. A read of their value contradicts that.
     pub failed: Vec<FailedWrite>,
-    /// The same history, if nil means a missing value. It is there if this may make a difference.
+    /// The history with nil read as a missing value instead of an unknown one. Set only if this may
+    /// make a difference.
     pub if_nil_is_absent: Option<Box<Content>>,
     /// Where the file has faults.
     pub faults: Vec<Fault>,

@@ -62,9 +62,10 @@ pub(crate) struct DoctorRecord {
     run_ms: u64,
     /// The number of runs that try each planned fault once.
     lap_runs: u64,
-    /// Their time on one core in milliseconds, estimated from three of them.
+    /// The time that all `lap_runs` take on one core, in milliseconds, estimated from three runs.
     lap_ms: u64,
-    /// Those of the three that have failed. `protosim run --seed N` reports each.
+    /// The seeds that failed among the three runs timed for `lap_ms`. `protosim run --seed N`
+    /// reports each failure.
     failed_seeds: Vec<u64>,
     /// What the file allows, or leaves untested.
     excused: Vec<String>,

@@ -127,7 +127,7 @@ pub(crate) fn save_survey(cluster: &Cluster, scope: Scope<'_>, survey: &Survey) 
     }
 }
 
-/// The same for the calm run.
+/// The cached result of the calm run, if an earlier command made that run with the same inputs.
 pub(crate) fn calm_run(cluster: &Cluster) -> Option<CalmRun> {
     let (mut calm, has_passed): (CalmRun, bool) = read_study(cluster, Entry::CalmRun)?;
     if has_passed {

@@ -27,7 +27,7 @@ pub(crate) struct Pool {
 struct WorkerHandle {
     queue: Sender<Task>,
     unfinished_tasks: usize,
-    /// That of its latest task.
+    /// The affinity of the latest task that was queued for this worker.
     affinity: Option<String>,
 }
 

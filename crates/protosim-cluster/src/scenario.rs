@@ -221,7 +221,7 @@ pub struct Section {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct InventoryPlan {
-    /// Those that do not run.
+    /// The tests that the inventory does not run.
     pub without: BTreeSet<String>,
 }
 

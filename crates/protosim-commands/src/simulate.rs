@@ -29,7 +29,7 @@ use crate::options::{ClusterSource, ConfigArgs, Options};
 pub struct Prepared {
     /// The cluster that the subcommand will simulate.
     pub cluster: Arc<Cluster>,
-    /// The same cluster, wrapped for the harness.
+    /// The cluster, wrapped as a `System` for the harness.
     pub system: System,
     subcommand: Subcommand,
     out: Option<PathBuf>,

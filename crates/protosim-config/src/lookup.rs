@@ -303,7 +303,8 @@ pub fn program_in_image(base: &Command, arguments: Vec<String>) -> Program {
     Program { name, command: Command { arguments, ..base.clone() } }
 }
 
-/// The same for a command line. The image needs a shell only if the line does.
+/// Parses a command line into a program of an image, with the user, the environment and the
+/// directory of `base`. The image needs a shell only if the command line does.
 pub(crate) fn parse_in_image(base: &Command, text: &str) -> Result<Program, Diagnostic> {
     let CommandLine { words, shell } = split(text)?;
     Ok(program_in_image(base, shell.unwrap_or(words)))

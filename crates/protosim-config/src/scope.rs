@@ -35,7 +35,7 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// The same scope with one more placeholder.
+    /// Returns a copy of this scope with one more placeholder.
     #[must_use]
     pub fn with(&self, name: &str, value: &str) -> Self {
         let mut scope = self.clone();

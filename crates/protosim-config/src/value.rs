@@ -61,7 +61,7 @@ impl Text {
         self.locate(placeholders::fill(self.get_ref(), values))
     }
 
-    /// The same, as a regular expression.
+    /// Fills in the placeholders, and compiles the result as a regular expression.
     pub fn pattern(&self, values: &Values) -> Result<Regex> {
         Regex::new(&self.fill(values)?).or_else(|error| {
             // The library draws the pattern above its reason, but our error shows the whole line.

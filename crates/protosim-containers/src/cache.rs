@@ -71,9 +71,9 @@ pub fn mark_used(entry: &Path) {
 /// The sizes of the entries that [`prune`] has looked at, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pruned {
-    /// Those that it has removed.
+    /// The total size of the removed entries, in bytes.
     pub removed: u64,
-    /// All others.
+    /// The total size of the remaining entries, in bytes.
     pub kept: u64,
 }
 

@@ -62,7 +62,7 @@ pub(crate) struct Agenda {
     families: BTreeMap<Family, Vec<Task>>,
     queue: VecDeque<Task>,
     started: BTreeSet<Task>,
-    /// Those of them that were taken out of turn, to explain a failure.
+    /// The tasks that were started out of turn, to explain a failure.
     follow_ups: Vec<Task>,
     /// The finished tasks, each with its duration in nanoseconds.
     done: BTreeMap<Task, u64>,

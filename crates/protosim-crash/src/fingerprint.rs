@@ -74,7 +74,7 @@ pub(crate) fn first_lookup(lookups: &Lookups, mismatches: &[Mismatch<'_>]) -> Op
 /// and the permissions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Inputs {
-    /// Those files on the disk that the result is for.
+    /// The fingerprint of the ignored and temporary files on the disk that the result is for.
     pub(crate) others: Arc<Fingerprint>,
     /// One for each run of `--state` or `--recover` behind the result.
     pub(crate) lookups: Vec<Arc<Lookups>>,

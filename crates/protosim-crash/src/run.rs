@@ -210,7 +210,8 @@ struct Progress {
     deadline: u64,
     /// Whether the caller wants to see crash points.
     is_watched: bool,
-    /// Those that it has not seen yet. One call can have several.
+    /// The crash points that the run has reached, but the caller has not seen yet. One system call
+    /// can have several.
     reached: VecDeque<NumberedPoint>,
     /// Counts all crash points.
     points: usize,

@@ -27,7 +27,8 @@ use crate::recording::Step;
 /// How much later than in the simulation a cue may come.
 const PATIENCE: Duration = Duration::from_secs(4);
 
-/// The same for a landmark, or after a start. Computing takes no simulated time.
+/// How much later than in the simulation a cue may come if it is a landmark, or the first cue after
+/// a start. Computing takes no simulated time, so these cues can be much later.
 const LONG_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The time that the target of a network fault gets to act on its last message.

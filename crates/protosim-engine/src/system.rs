@@ -184,31 +184,31 @@ impl System {
         self.names
     }
 
-    /// The same system, with a deliberate bug in its servers.
+    /// Returns a copy of this system with a deliberate bug in its servers.
     #[must_use]
     pub fn with(&self, mutation: Mutation) -> Self {
         Self { mutation: Some(mutation), ..self.clone() }
     }
 
-    /// The same system, for many runs that begin alike: see [`Controls::may_reuse`].
+    /// Returns a copy of this system for many runs that begin alike: see [`Controls::may_reuse`].
     #[must_use]
     pub fn reusing(&self) -> Self {
         Self { may_reuse: true, ..self.clone() }
     }
 
-    /// The same system, whose runs count under `purpose`.
+    /// Returns a copy of this system whose runs count under `purpose`.
     #[must_use]
     pub fn for_purpose(&self, purpose: Purpose) -> Self {
         Self { purpose, ..self.clone() }
     }
 
-    /// The same system, whose runs are trials: see [`Controls::is_trial`].
+    /// Returns a copy of this system whose runs are trials: see [`Controls::is_trial`].
     #[must_use]
     pub fn for_trials(&self) -> Self {
         Self { is_trial: true, ..self.clone() }
     }
 
-    /// The same system, which gives up sooner: see [`Controls::wait_max`].
+    /// Returns a copy of this system that gives up sooner: see [`Controls::wait_max`].
     #[must_use]
     pub fn waiting_at_most(&self, wait: Span) -> Self {
         Self { wait_max: Some(wait), ..self.clone() }

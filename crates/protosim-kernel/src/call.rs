@@ -276,7 +276,7 @@ impl Buffers {
         Self::new(vec![Iovec { base, length }])
     }
 
-    /// The same buffers without their first `count` bytes.
+    /// Returns these buffers without their first `count` bytes.
     pub(crate) fn after(&self, mut count: u64) -> Self {
         let rest = self.parts.iter().map(|part| {
             let skipped = count.min(part.length);
@@ -286,7 +286,7 @@ impl Buffers {
         Self { parts: rest.collect() }
     }
 
-    /// The same buffers, truncated to `count` bytes.
+    /// Returns these buffers, truncated to `count` bytes.
     pub(crate) fn first(&self, mut count: u64) -> Self {
         let parts = self.parts.iter().map(|part| {
             let length = count.min(part.length);

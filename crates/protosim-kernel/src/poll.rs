@@ -40,7 +40,7 @@ pub(crate) struct Readiness {
     pub(crate) events: u32,
     /// Counts the occasions on which Linux wakes readers. Edge-triggered epoll reports each once.
     pub(crate) read_edges: u64,
-    /// The same for writers.
+    /// Counts the occasions on which Linux wakes writers. Edge-triggered epoll reports each once.
     pub(crate) write_edges: u64,
 }
 

@@ -316,7 +316,7 @@ impl Host {
         native::Host::new(view).map(|native| Self { native, cancel: None })
     }
 
-    /// The same host, whose future machines obey `cancel`.
+    /// Makes the machines that this host creates from now on obey `cancel`.
     #[must_use]
     pub fn with_cancel(self, cancel: Rc<dyn Cancel>) -> Self {
         Self { cancel: Some(cancel), ..self }

@@ -387,8 +387,8 @@ impl<P: Protocol> Server<P> {
     }
 }
 
-/// The same request from a client that does not exist, so that a server executes it again. The
-/// answer is dropped.
+/// Returns a copy of `request` from a client that does not exist, so that a server executes it
+/// again. The answer is dropped.
 ///
 /// It follows the next request, as a late copy would. A second write of the same value does harm
 /// only after another write.

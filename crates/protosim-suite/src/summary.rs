@@ -56,7 +56,7 @@ pub(crate) struct TestSummary {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pairs {
     pub(crate) total: u64,
-    /// Those that have run together.
+    /// The number of pairs whose tests have run together.
     pub(crate) searched: u64,
 }
 

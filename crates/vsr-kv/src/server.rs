@@ -28,7 +28,8 @@ const READ_SIZE: usize = 64 << 10;
 /// The size of requests that a client may send without reading replies.
 const REQUESTS_MAX: usize = 64 << 20;
 
-/// The same for a client that has not sent its password yet.
+/// The size of requests that a client may send without reading replies, if it has not sent its
+/// password yet.
 const STRANGER_REQUESTS_MAX: usize = 64 << 10;
 
 /// The time for the TLS handshake, and then for the password.

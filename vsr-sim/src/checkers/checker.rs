@@ -47,7 +47,8 @@ observations! {
     fn sent(sent: &Sent);
     /// A replica sends a message to another replica.
     fn message_sent(message: &Message);
-    /// The same message, with its receiver.
+    /// A replica sends a message to another replica. Unlike `message_sent`, this observation
+    /// includes the receiver.
     fn message_addressed(sent: &Delivered<'_>);
     /// A replica sends a reply to a committed operation.
     fn reply_sent(answer: &Answer<'_>);

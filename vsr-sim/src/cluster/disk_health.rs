@@ -22,7 +22,8 @@ pub struct DiskHealth {
     misread: [NodeSet; COPIES as usize],
     /// A fault has changed bytes of the log, or of a read of it, at any time of the run.
     damaged_log: NodeSet,
-    /// The same for checkpoints.
+    /// The nodes on which a fault has changed bytes of a checkpoint, or of a read of one, at any
+    /// time of the run.
     damaged_checkpoint: NodeSet,
 }
 

@@ -1,4 +1,4 @@
-//! The same broadcast on three simulators.
+//! One broadcast protocol, implemented on three simulators.
 //!
 //! Node 0 sends each value to four others and continues when three of them have acknowledged it.
 //! Links take 1 to 10 ms and lose one packet in a hundred. A value without enough acknowledgements

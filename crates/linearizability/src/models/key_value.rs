@@ -91,8 +91,8 @@ impl KeyValue {
         Self { symbols, initial, initial_of, sorted, has_registers: false }
     }
 
-    /// The same store, whose texts say `read`, `write` and `null` instead of `get`, `put` and
-    /// `absent`, and `true` or `false` after a swap.
+    /// Makes the store describe itself as registers: its strings say `read`, `write` and `null`
+    /// instead of `get`, `put` and `absent`, and `true` or `false` after a swap.
     #[must_use]
     pub fn of_registers(self) -> Self {
         Self { has_registers: true, ..self }

@@ -101,8 +101,8 @@ impl Anomaly {
         }
     }
 
-    /// The transactions that its explanation names, as indices in the order of [`History::add`].
-    /// Those of its cycle come first.
+    /// The transactions that the anomaly's explanation names, as indices in the order of
+    /// [`History::add`]. The transactions of the cycle come first.
     pub fn transactions(&self) -> Vec<usize> {
         self.transactions.iter().map(|&it| it as usize).collect()
     }

@@ -157,7 +157,7 @@ const FILES: [(&str, &str, bool); 16] = [
     ),
 ];
 
-/// The same events in JSON: keywords and symbols are strings.
+/// Converts events from EDN to JSON. Keywords and symbols become strings.
 fn as_json(edn: &str) -> String {
     let mut json = String::new();
     let mut letters = edn.chars().peekable();

@@ -18,7 +18,7 @@ const DURATION_MIN_SECONDS: u64 = 10;
 const WITHIN_SECONDS: u64 = 300;
 const SLOWDOWN: u64 = 5;
 
-/// Those of MySQL, PostgreSQL and Redis, which `races` can read.
+/// The default ports of MySQL, PostgreSQL and Redis, the databases that `races` can read.
 pub(super) const DATABASE_PORTS: [u16; 3] = [3306, 5432, 6379];
 
 const FAULTS: &str = "

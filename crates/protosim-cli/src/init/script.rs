@@ -30,7 +30,7 @@ const PREFIXES: [&str; 5] = ["cross-env", "env", "exec", "sudo", "time"];
 pub(super) struct Command {
     /// The program and its arguments, with all variables replaced.
     pub(super) words: Vec<String>,
-    /// The same as the user has written it, with the assignments before it.
+    /// The command as the user wrote it, including the variable assignments before it.
     pub(super) text: String,
     /// The variables that the script sets for it.
     pub(super) environment: Variables,
@@ -146,7 +146,7 @@ pub(super) fn package_script(directory: &Path, name: &str) -> Option<String> {
 struct Shell {
     /// All variables, whether exported or not.
     variables: Variables,
-    /// Those that the script has exported.
+    /// The variables that the script has exported.
     exported: Variables,
     directory: PathBuf,
     /// The value of `$@`.

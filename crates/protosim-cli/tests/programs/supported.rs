@@ -1,7 +1,7 @@
 //! One test for each test runner and web framework in `crates/protosim-plugins/supported.toml`.
 //!
-//! Those that need `registries` download their software. `.ci/jobs/supported` runs them with the
-//! oldest, the newest and the latest release.
+//! The tests that need `registries` download their software. `.ci/jobs/supported` runs them with
+//! the oldest, the newest and the latest release.
 
 use crate::support::{Output, Project, exit};
 

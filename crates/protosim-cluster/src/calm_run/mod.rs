@@ -71,7 +71,7 @@ pub struct Tests {
     pub failed: usize,
     /// How many the suite has skipped.
     pub skipped: usize,
-    /// Those that have used the network, in their order.
+    /// The tests that used the network, in the order in which they ran.
     pub contacts: Vec<Contact>,
 }
 
@@ -89,9 +89,10 @@ pub struct Contact {
 /// The servers that some tests use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reach {
-    /// Those to which the tests send.
+    /// The servers to which the tests send packets directly.
     pub direct: NodeSet,
-    /// Those and all others to which they send meanwhile, such as the database of a web server.
+    /// The servers in `direct`, and all other servers that they contact during the tests, such as
+    /// the database of a web server.
     pub all: NodeSet,
 }
 

@@ -37,7 +37,7 @@ impl HealthProperty {
         Self::NoBusyLoop,
     ];
 
-    /// Those that need a run in which one fault repeats.
+    /// The leak properties, which need a run in which one fault repeats.
     pub const LEAKS: [Self; 2] = [Self::NoResourceLeak, Self::NoMemoryLeak];
 
     /// Its name in findings, and in the table `[properties]`.

@@ -1,8 +1,8 @@
 //! What the workloads tell the simulation and the searches about their load.
 //!
-//! Neither knows any workload by name. So workloads fill in a `Load` while the configuration is
-//! built. The searches, which turn seeds into scenarios, draw requests and time their faults from
-//! it, and the phases of a run take their timeouts from it.
+//! Neither the simulation nor the searches know any workload by name. So workloads fill in a `Load`
+//! while the configuration is built. The searches, which turn seeds into scenarios, draw requests
+//! and time their faults from it, and the phases of a run take their timeouts from it.
 
 use std::collections::BTreeSet;
 
@@ -71,16 +71,18 @@ pub struct Load {
 /// The orders in which a test runner can run its tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reordering {
-    /// Only its own.
+    /// The runner can only use its own order.
     #[default]
     Fixed,
-    /// That of any list.
+    /// The runner follows the order of any list of tests.
     Listed,
-    /// Nearly that of a list. Groups stay together, and files may keep their own order.
+    /// The runner roughly follows the order of a list. Groups stay together, and files may keep
+    /// their own order.
     Grouped,
-    /// Those that it draws from a seed. Leaving out tests does not change the order of the others.
+    /// The runner draws an order from a seed. Leaving out tests does not change the order of the
+    /// others.
     Shuffled,
-    /// The same, but it draws anew for each selection of tests.
+    /// The runner draws an order from a seed, and draws a new order for each selection of tests.
     Reshuffled,
 }
 

@@ -96,7 +96,7 @@ fn without_timestamp(line: &str) -> &str {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tail {
     lines: VecDeque<String>,
-    /// The same lines for a reader. Long ones keep their reason.
+    /// The last lines as a reader sees them. A long line is abridged so that it keeps its reason.
     shown: VecDeque<String>,
     /// How many of the lines were written before the machine was ready.
     startup: usize,
@@ -237,7 +237,8 @@ impl Tail {
         Some(signature(&error))
     }
 
-    /// The same for a program that exits by itself. Its last line may be a reason too.
+    /// The reason why a program exited by itself: its fatal line or last error, or else its last
+    /// line, without what differs from run to run.
     pub(super) fn cause(&self) -> Option<String> {
         let last = if self.is_silent { None } else { self.lines.back() };
         self.error().or_else(|| self.error.as_ref().or(last).map(|line| signature(line)))

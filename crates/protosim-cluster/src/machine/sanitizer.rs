@@ -15,7 +15,8 @@ use crate::property_names::SANITIZER;
 
 /// A report ends after this long without a line, since a fault may have stopped its program.
 const TIMEOUT: u64 = 5_000_000_000;
-/// The same for undefined behavior, whose reports have no closing line if they come from gcc.
+/// A report of undefined behavior ends after this long without a line. Such a report has no closing
+/// line if it comes from gcc.
 const SHORT_TIMEOUT: u64 = 10_000_000;
 const MAX_LINES: usize = 1000;
 

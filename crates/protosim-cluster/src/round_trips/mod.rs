@@ -30,11 +30,11 @@ const EMPTY: &str = " (empty)";
 /// The round trips of a cluster without faults, in the order of their first occurrence.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct RoundTrips {
-    /// Those of the boot.
+    /// The round trips during the boot.
     pub at_startup: Vec<RoundTrip>,
-    /// Those of a short run.
+    /// The round trips during a short run.
     pub under_load: Vec<RoundTrip>,
-    /// The further ones of a run with a first fault. Only background jobs have any.
+    /// The additional round trips of a run with a first fault. Only background jobs have any.
     pub provoked: Vec<(Provocation, RoundTrip)>,
 }
 

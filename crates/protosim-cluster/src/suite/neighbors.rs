@@ -25,15 +25,15 @@ const SAFE_PATHS: [&str; 6] =
 /// The tests that the user's runner starts at the same time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Overlap {
-    /// None, or it is not known which.
+    /// No tests overlap, or it is not known which tests do.
     #[default]
     Unknown,
-    /// Those of one executable, on threads of one process.
+    /// The tests of one executable overlap, on threads of one process.
     Threads,
-    /// Those of different files or executables, in processes of their own. Within one executable, those
-    /// that [ask for it](TestProfile::is_parallel) also overlap.
+    /// Tests from different files or executables overlap, in separate processes. Within one
+    /// executable, the tests that [ask for it](TestProfile::is_parallel) also overlap.
     Files,
-    /// Any, in processes of their own.
+    /// Any tests may overlap, in separate processes.
     Processes,
 }
 

@@ -94,8 +94,8 @@ impl TestProfile {
     /// One in this many seeds has no delays, beginning with the first.
     pub const CALM_PERIOD: u64 = 1_000;
 
-    /// Neither have these first seeds of a sequential test, apart from the directed ones. They let
-    /// the wall clock tick before each of its readings.
+    /// The number of initial seeds of a sequential test that have no delays, apart from the
+    /// directed schedules. These seeds let the wall clock tick before each reading.
     pub const UNDELAYED_SEEDS: u64 = 63 + Self::DIRECTED_SCHEDULES;
 
     /// The schedules from 1 up to this number are directed. They need nothing from a survey.

@@ -19,7 +19,7 @@ const INIT_FILE: &str = "init";
 struct Server {
     name: Text,
     wanted: &'static Product,
-    /// That product, or its substitute.
+    /// The product that the server runs: either `wanted` or a substitute for it.
     installed: &'static Product,
 }
 

@@ -1,7 +1,7 @@
 //! An unpacked image, as the simulator uses it: a root directory, its settings, and its users.
 //!
 //! The cache is written without privileges, so its files cannot have their real owners and modes.
-//! Those are kept beside them, as [`Attributes`].
+//! The owners and modes are kept beside the files, as [`Attributes`].
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,8 +1,9 @@
 //! The two clocks of a node: a monotonic one with its own rate, and a wall clock.
 //!
-//! Neither ticks. Both are computed from `Time`, the true time of the simulation, which processes
-//! never see. The event loop converts it with `local` before a step, and converts the process's
-//! next deadline back with `world`. Clock faults change the rate (*skew*) or set the wall clock.
+//! Neither clock ticks. Both are computed from `Time`, the true time of the simulation, which
+//! processes never see. The event loop converts it with `local` before a step, and converts the
+//! process's next deadline back with `world`. Clock faults change the rate (*skew*) or set the wall
+//! clock.
 
 use super::time::{LocalTime, Span, Time, WallTime};
 

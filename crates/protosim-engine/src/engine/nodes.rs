@@ -58,7 +58,7 @@ impl<'a, P: Process> Nodes<'a, P> {
         runs(from) && runs(to) && (from == to || !self.network.is_cut(from, to))
     }
 
-    /// Those of `group` that can talk with `node` in both directions, without itself.
+    /// The nodes in `group` that can talk with `node` in both directions, excluding `node` itself.
     #[must_use]
     pub fn peers(&self, node: NodeIndex, group: NodeSet) -> NodeSet {
         let talks = |other: &NodeIndex| {

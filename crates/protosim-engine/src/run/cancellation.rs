@@ -28,7 +28,7 @@ pub enum Runs {
     /// Seeds, with their surveys and repetitions. A survey is not made again, so a seed that had not
     /// ended by then must never be drawn afterwards.
     Search,
-    /// Those runs of [`Self::Search`] in which nothing looks wrong so far.
+    /// The runs of [`Self::Search`] in which nothing looks wrong so far.
     Unsuspected,
     /// The [trials](Controls::is_trial) that shrink and explain a failure.
     Trials,

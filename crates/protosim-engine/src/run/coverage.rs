@@ -29,7 +29,8 @@ impl<'de> Deserialize<'de> for Coverage {
 }
 
 impl Coverage {
-    /// The same marks, each counted at most once. A sweep adds these up to count seeds.
+    /// Returns this coverage with each mark counted at most once. A sweep adds up the results to
+    /// count seeds.
     #[must_use]
     pub fn at_most_once(&self) -> Self {
         Self::new(self.iter().map(|(mark, times)| (mark, times.min(1))))

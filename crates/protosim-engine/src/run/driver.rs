@@ -28,7 +28,8 @@ use crate::sut::{Cluster as _, Expectation as _, Workload as _};
 /// the system's suspicion timeout.
 const POLL_PERCENT: u64 = 20;
 
-/// The same while a step waits for a settled cluster.
+/// How often the driver checks the fault phase while a step waits for a settled cluster, in
+/// hundredths of the system's suspicion timeout.
 const SETTLING_POLL_PERCENT: u64 = 1;
 
 /// How long a quiet cluster must stay unchanged, in suspicion timeouts.

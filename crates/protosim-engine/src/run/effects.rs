@@ -65,9 +65,9 @@ impl LapProgress {
 pub struct ExperimentCounts {
     /// Runs with an experiment.
     pub runs: u64,
-    /// Those that were meant to make two requests overlap.
+    /// Runs that were meant to make two requests overlap.
     pub race_runs: u64,
-    /// Those in which they did.
+    /// Runs in which two requests did overlap.
     pub overlapping_runs: u64,
     /// For each subject, the number of runs with each result.
     pub results: BTreeMap<String, Hits>,

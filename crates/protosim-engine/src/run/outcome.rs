@@ -211,7 +211,8 @@ impl Outcome {
         self.findings().map(Finding::signature).collect()
     }
 
-    /// The same run with the first wanted finding as its verdict. `None` if it has no such finding.
+    /// Returns a copy of this outcome with the first wanted finding as its verdict, or `None` if no
+    /// finding is wanted.
     #[must_use]
     pub fn led_by(&self, is_wanted: impl Fn(&Finding) -> bool) -> Option<Self> {
         let index = self.findings().position(is_wanted)?;

@@ -94,7 +94,7 @@ pub trait Workload: Section {
         count + u32::from(u32::from(client) < rest)
     }
 
-    /// The same workload with another number of requests.
+    /// Returns a copy of this workload with `count` requests.
     #[must_use]
     fn with_requests(&self, count: u32) -> Self;
 

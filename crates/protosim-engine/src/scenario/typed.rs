@@ -49,7 +49,7 @@ impl Scenario {
 }
 
 impl<S: Sections> Scenario<S> {
-    /// The same scenario with other types of sections.
+    /// Converts the sections of this scenario to other types.
     fn convert<T: Sections>(
         self,
         cluster: impl FnOnce(S::Cluster) -> T::Cluster,

@@ -68,7 +68,7 @@ impl CliError {
         Self { exit_code: Verdict::UNKNOWN, ..Self::usage(reason) }.hint(HOST_CHANGED_HINT)
     }
 
-    /// The same error, with a remedy.
+    /// Adds a hint that tells the user how to fix the error.
     #[must_use]
     pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }

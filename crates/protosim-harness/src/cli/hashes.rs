@@ -31,10 +31,12 @@ use crate::search::sweep::nondeterministic;
 /// Which seeds of a sweep also run in another process, counted from its first one.
 const CHEAP_SEEDS: Range<u64> = 0..8;
 
-/// The same for costly runs. The process needs a boot, which must be a small share of the time so far.
+/// Which seeds of a sweep also run in another process if runs are costly, counted from the first
+/// seed. That process needs a boot, which must be a small share of the time so far.
 const COSTLY_SEEDS: Range<u64> = 15..16;
 
-/// The same for the experiments of a test command. The process must first run all its tests again.
+/// Which seeds also run in another process if the sweep makes experiments on a test command,
+/// counted from the first seed. That process must first run all the tests again.
 const RECORDED_SEEDS: Range<u64> = 255..256;
 
 /// Ends the line of a run that need not repeat.

@@ -75,7 +75,7 @@ impl Test {
         }
     }
 
-    /// The same test, with a text that CI systems show as its output.
+    /// Sets the string that CI systems show as the test's output.
     #[must_use]
     pub fn with_output(self, output: String) -> Self {
         Self { output: Some(output), ..self }

@@ -50,7 +50,8 @@ const SAVE_INTERVAL: Span = Span::from_secs(2);
 /// A run that looks wrong may outlast its search by one part in this many of the search's time.
 const OVERTIME_SHARE: u64 = 4;
 
-/// The same if the reports are still to come.
+/// If the reports are still to come, a run that looks wrong may outlast its search by only one part
+/// in this many of the search's time.
 const SHORT_OVERTIME_SHARE: u64 = 10;
 
 /// The share of the time after the search in which the files of failures may be completed.

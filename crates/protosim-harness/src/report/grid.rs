@@ -72,7 +72,7 @@ impl Grid {
         grid
     }
 
-    /// The same trace, with colors.
+    /// Turns on colors in the trace.
     #[must_use]
     pub fn colored(self) -> Self {
         Self { palette: Palette::Ansi, ..self }

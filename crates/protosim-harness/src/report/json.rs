@@ -122,7 +122,7 @@ struct FurtherRecord {
 struct PassingRecord {
     /// The argument of `replay --without`.
     without: String,
-    /// That fault, as in `causes`.
+    /// The fault that the passing run lacks, written as in `causes`.
     fault: String,
     /// Its first events that a cluster which waits forever never reaches.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -226,7 +226,7 @@ pub struct FindingRecord {
     /// The explanation of that scenario, or else of the shortest run. Known failures have none.
     #[serde(flatten)]
     pub explained: Option<Explained>,
-    /// The same as a report for people.
+    /// The human-readable report of the failure.
     #[serde(skip)]
     pub report: Option<String>,
     /// The run that the report shows.
@@ -310,7 +310,8 @@ pub struct SweepRecord {
     findings: Vec<FindingRecord>,
     regressions: u64,
     regressions_unmet: Vec<String>,
-    /// Those of them that need another seed than their own, each with the value for `replay --seed`.
+    /// The unmet regressions that fail only with a seed other than their own, each with the value
+    /// for `replay --seed`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     regression_seeds: BTreeMap<String, u64>,
     /// Regressions that passed although a fault did not strike.
@@ -396,13 +397,13 @@ impl RunRecord {
         }
     }
 
-    /// The same, with the costs of its command.
+    /// Adds the costs of the command to the record.
     #[must_use]
     pub fn with_costs(self, costs: &Costs) -> Self {
         Self { costs: CostsRecord::of(costs, &Summary::default()), ..self }
     }
 
-    /// The same, of a replay that exits with `exit_code`.
+    /// Turns this record into the record of a replay that exits with `exit_code`.
     #[must_use]
     pub fn of_replay(self, fields: ReplayFields, exit_code: u8) -> Self {
         Self { kind: "replay", exit_code, replay: Some(fields), ..self }

@@ -54,7 +54,7 @@ impl SearchVerdict {
         }
     }
 
-    /// That word in its color.
+    /// The first word of the verdict line, in the verdict's color.
     #[must_use]
     pub fn painted(self, palette: Palette) -> String {
         let tone = match self {

@@ -141,12 +141,12 @@ impl Regressions {
 pub struct Summary {
     /// The number of seeds.
     pub seeds: u64,
-    /// Those of them that are branches of a guided search.
+    /// The number of seeds that are branches of a guided search.
     #[serde(default)]
     pub branches: u64,
     /// Seeds that passed.
     pub passed: u64,
-    /// Those of them that passed with a caveat: see [`Outcome::caveats`].
+    /// The number of seeds that passed with a caveat: see [`Outcome::caveats`].
     pub with_caveats: u64,
     /// How many seeds passed with each caveat.
     pub caveats: BTreeMap<String, u64>,

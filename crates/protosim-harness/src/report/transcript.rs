@@ -104,7 +104,7 @@ impl Transcript {
         }
     }
 
-    /// The same trace, with colors.
+    /// Turns on colors in the trace.
     #[must_use]
     pub fn colored(self) -> Self {
         Self { palette: Palette::Ansi, ..self }

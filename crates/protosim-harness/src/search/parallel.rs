@@ -12,7 +12,8 @@ use std::thread;
 /// How many results of each thread may wait for an earlier one that is slow.
 const BACKLOG: usize = 1_024;
 
-/// The same if no result waits for an earlier one. They all need time after the end of the work.
+/// How many results of each thread may be queued if their order does not matter. The limit is low
+/// because all queued results still need time after the work has ended.
 const UNORDERED_BACKLOG: usize = 64;
 
 /// The default number of threads.

@@ -67,13 +67,13 @@ pub fn is_crash_scenario(path: &Path) -> bool {
 ///
 /// # Errors
 ///
-/// That of the first file that cannot be read.
+/// Returns the error for the first file that cannot be read.
 pub fn read_all(directory: &Path, system: &System) -> Result<Vec<(PathBuf, Scenario)>, FileError> {
     let read = |path: PathBuf| file::read(&path, system).map(|scenario| (path, scenario));
     files_in(directory)?.into_iter().map(read).collect()
 }
 
-/// The same steps under other seeds, for a shrunk failure whose timing is fragile.
+/// Copies of `scenario` with other seeds, for a shrunk failure whose timing is fragile.
 ///
 /// Any edit of a program, even a new log line, shifts its threads and packets. A fault at a fixed
 /// time may then miss its window, and the regression would pass with the bug still there. A scenario

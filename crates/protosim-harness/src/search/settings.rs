@@ -24,7 +24,7 @@ const SHARES: [(u64, Profile); 6] = [
 /// The choices that a sweep does not leave to its seeds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Settings {
-    /// The same for all seeds.
+    /// The overrides that apply to all seeds.
     pub overrides: Overrides,
     /// Whether each seed has its own profile.
     pub is_mixed: bool,

@@ -46,7 +46,7 @@ impl Draw {
         Self { stream: id.seed.stream("operation"), id, servers: 0 }
     }
 
-    /// The same source, for a client of a cluster with this many servers.
+    /// Tells this source how many servers the client's cluster has.
     #[doc(hidden)]
     #[must_use]
     pub fn among(self, servers: u8) -> Self {

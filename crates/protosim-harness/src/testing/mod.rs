@@ -82,7 +82,7 @@ impl Sweep {
         Self::with_options(system, Options::default())
     }
 
-    /// The same, with the options of another builder.
+    /// A sweep over clusters that run `system`, with the options of another builder.
     pub fn with_options(system: System, options: Options) -> Self {
         Self { system, overrides: Overrides::default(), options }
     }

@@ -23,7 +23,8 @@ pub(crate) const RED_ZONE: u64 = 0;
 
 pub(crate) const VDSO_NAMES: [&str; 3] =
     ["__kernel_clock_gettime", "__kernel_gettimeofday", "__kernel_rt_sigreturn"];
-/// The same features twice: for `/proc/cpuinfo`, and for the auxiliary vector.
+/// The CPU features for `/proc/cpuinfo`. `CAPABILITIES` has the same features for the auxiliary
+/// vector.
 pub(crate) const FEATURES: &str = "Features\t: fp asimd aes pmull sha1 sha2 crc32 atomics";
 pub(crate) const CAPABILITIES: &[[u64; 2]] = &[[AT_HWCAP as u64, 0x1fb]];
 

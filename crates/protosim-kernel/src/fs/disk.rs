@@ -35,7 +35,7 @@ pub enum DiskFault {
     WriteError,
     /// The next write-back fails as under [`WriteError`](Self::WriteError). That ends this fault.
     OneWriteError,
-    /// The same, except that no page at all is written.
+    /// The next write-back fails without writing any page. That ends this fault.
     OneTotalWriteError,
     /// The next `write` itself fails with `EIO`, and changes nothing. Linux does so if it cannot
     /// read the rest of a partly written page, or the metadata of the file.
@@ -45,7 +45,8 @@ pub enum DiskFault {
     /// A sync of a file succeeds and does nothing. No program survives that, so it shows whether a
     /// test can detect lost data at all.
     IgnoresFiles,
-    /// The same for a directory, whose names only a sync of their own files makes durable.
+    /// A sync of a directory succeeds and does nothing. A name in the directory becomes durable
+    /// only when its own file is synced.
     IgnoresDirectories,
 }
 

@@ -90,7 +90,8 @@ impl Watchers {
         self.send_unless(0, ino, event, cookie, name);
     }
 
-    /// The same, except for the watches that have the flag `excluding`.
+    /// Queues an event for all watches on one node, except for watches that have the flag
+    /// `excluding`.
     fn send_unless(&mut self, excluding: u32, ino: Ino, event: u32, cookie: u32, name: &[u8]) {
         for instance in self.instances.values_mut() {
             let Some((watch, mask)) = instance.find(&Node::Own(ino)) else { continue };

@@ -43,13 +43,13 @@ pub struct Loss {
 /// Which unsynced changes survive a power loss. Real file systems can show each of these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Persistence {
-    /// Those that the seed of the power loss draws.
+    /// The seed of the power loss decides which changes survive.
     Random,
     /// No change.
     Nothing,
     /// Changes of directories, but none of files.
     Names,
-    /// Also the sizes of files, but none of their bytes.
+    /// Changes of directories and the sizes of files, but none of the files' bytes.
     Sizes,
     /// Changes of files, but none of directories.
     Contents,

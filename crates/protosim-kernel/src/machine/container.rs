@@ -114,8 +114,10 @@ impl Machine {
         fs::take_shared(&mut self.kernel)
     }
 
-    /// The same for the Unix sockets on those volumes. `own` is the number of this machine. Taking
-    /// data may unblock its sender, which then needs another run.
+    /// The changes of the Unix sockets on shared volumes since the last call.
+    ///
+    /// `own` is the number of this machine. Taking data may unblock its sender, which then needs
+    /// another run.
     pub fn take_socket_changes(&mut self, own: u8) -> Vec<SocketChange> {
         tunnel::take(&mut self.kernel, &mut *self.platform, own)
     }

@@ -17,7 +17,7 @@ pub struct Totals {
     pub binds: u64,
     /// The datagrams that they have sent, and the TCP segments with data or with the end of a stream.
     pub messages: u64,
-    /// Those of these messages that were for a socket of the same machine.
+    /// The number of `messages` that were for a socket on the same machine.
     pub local_messages: u64,
     /// Their attempts to open a TCP connection to a network that has no route.
     pub unroutable_connects: u64,

@@ -16,7 +16,7 @@ pub struct Packet {
     pub from: Ipv4Addr,
     /// The receiver. A multicast or broadcast address stands for all other machines.
     pub to: Ipv4Addr,
-    /// Those of the sender and of the receiver.
+    /// The ports of the sender and of the receiver.
     pub(super) ports: (u16, u16),
     pub(super) body: Body,
 }
@@ -285,8 +285,8 @@ impl Packet {
         Some(self.answer_with(Body::Segment(answer)))
     }
 
-    /// The same bytes of a stream in two segments, as a proxy or a smaller MTU would deliver them.
-    /// `draw` decides where the first one ends. `None` if there is nothing to split.
+    /// Splits the packet's data into two segments, as a proxy or a smaller MTU would deliver it.
+    /// `draw` decides where the first segment ends. Returns `None` if there is nothing to split.
     #[must_use]
     pub fn split(&self, draw: u64) -> Option<[Self; 2]> {
         let Body::Segment(whole) = &self.body else { return None };

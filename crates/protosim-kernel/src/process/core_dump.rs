@@ -50,7 +50,7 @@ impl Core {
     ///
     /// # Errors
     ///
-    /// Those of `file`.
+    /// Returns any I/O error from `file`.
     pub fn write(&self, mut file: impl Write + Seek) -> io::Result<()> {
         let tracee = &mut *self.tracee.borrow_mut();
         let notes = notes(tracee, self.signal);

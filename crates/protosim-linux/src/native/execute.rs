@@ -100,7 +100,8 @@ const MICROS_PER_STEP: u128 = 200;
 /// A loop that changes memory counts as a computation until it has used this share of the limit.
 const COUNTING_PERCENT: u32 = 10;
 
-/// The same if stopping it would slow down an interpreter, or make the run inexact.
+/// The share of the limit that a loop must use before it is stopped, if stopping it would slow down
+/// an interpreter or make the run inexact.
 const LAST_RESORT_PERCENT: u32 = 40;
 
 /// Watches the real CPU time of a turn. It never influences what the program sees.

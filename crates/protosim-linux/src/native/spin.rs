@@ -214,11 +214,14 @@ impl BreakpointHits {
     /// A thread spins if it hits a breakpoint this often in the same state.
     const SPINNING: u8 = 3;
 
-    /// The same for spin hints in any state. A lock spins about a hundred times before it sleeps.
+    /// A thread spins if it hits spin hints this often, in any state. A lock spins about a hundred
+    /// times before it sleeps.
     const SPINNING_HINTS: u32 = 512;
 
-    /// The same for any hit. A loop may wait although no state repeats, for example if it draws
-    /// random numbers. The watchdog never sees such a turn, because each hit interrupts it.
+    /// A thread spins if it hits breakpoints this often in total, in any state.
+    ///
+    /// A loop may wait although no state repeats, for example if it draws random numbers. The
+    /// watchdog never sees such a turn, because each hit interrupts it.
     const SPINNING_IN_ANY_STATE: u32 = 4096;
 
     /// Takes the state at a breakpoint, and the instruction under it. If the thread spins, returns

@@ -48,7 +48,7 @@ impl Version {
 pub(super) struct Entry {
     pub(super) file: Option<HostFile>,
     pub(super) permissions: Option<Permissions>,
-    /// The same, once a bind mount has shown them to a program.
+    /// The file's permissions, once a bind mount has shown them to a program.
     pub(super) shown_permissions: Option<Permissions>,
     /// The version that `file` describes.
     pub(super) version: Option<Version>,

@@ -48,7 +48,7 @@ impl Address {
         u16::from_be_bytes([self.0[2], self.0[3]])
     }
 
-    /// The same port on another host.
+    /// The address with this port on the host `ip`.
     pub(crate) fn on(&self, ip: &str) -> Self {
         address(ip, self.port())
     }

@@ -22,7 +22,8 @@ use crate::nemesis::{Conditions, is_undelayed, longest_starvation, vary_circumst
 /// end at the first of those, and so hide a narrower margin.
 const SHORT_LATENESS: Span = Span::from_ms(250);
 
-/// That time is also spread over this many timers, or writes to the output.
+/// The number of timers over which `SHORT_LATENESS` is spread. A blocked write to the output waits
+/// as long as one of these timers.
 const LATE_TIMERS: u32 = 10;
 const BLOCKED_WRITES: u32 = 5;
 

@@ -84,7 +84,7 @@ impl Search for Jobs {
     }
 }
 
-/// Those that the test allows, the cheapest first.
+/// The fault patterns that the test allows, cheapest first.
 fn patterns(draw: &Draw<'_>) -> Vec<Pattern> {
     let config = draw.config;
     if config.load.background.is_none() || config.faults.mix != FaultMix::Application {

@@ -76,7 +76,8 @@ impl Theme {
 pub(crate) struct Conditions {
     /// It has no steps, and its links lose nothing.
     pub(crate) scenario: Scenario,
-    /// The same links with their losses, for a search that wants those. Most seeds have none.
+    /// The scenario's link rates with packet faults included, for a search that wants them. Most
+    /// seeds have no packet faults.
     pub(crate) lossy_links: LinkRates,
     /// The size of the load, even if no client takes its requests from the scenario.
     pub(crate) requests: u32,

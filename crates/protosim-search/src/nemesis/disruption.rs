@@ -74,8 +74,10 @@ pub(crate) enum Disruption {
 }
 
 impl Disruption {
-    /// Those of a lap. The cheap ones that find the most come first, after the deploys of
-    /// containers: those are what the user of a Compose file asks about.
+    /// The disruptions of a lap, in order.
+    ///
+    /// Container deploys come first, because they are what the user of a Compose file asks about.
+    /// The cheap disruptions that find the most bugs come next.
     pub(crate) const LAP: [Self; 11] = [
         Self::Deploy,
         Self::Reset,

@@ -34,7 +34,8 @@ enum Tactic {
     Late,
     /// One thread is held for longer than the test's own sleeps and timeouts.
     Starve,
-    /// The same at shared memory, which a sleeping thread may change when it wakes up.
+    /// One thread is held for longer than the test's own sleeps and timeouts, at an access to
+    /// shared memory that a sleeping thread may change when it wakes up.
     AwaitSleeper,
 }
 

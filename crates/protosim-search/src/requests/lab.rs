@@ -125,7 +125,8 @@ struct RequestLab {
     config: Arc<Config>,
     recording: Recording,
     bookkeeping: Bookkeeping,
-    /// That of a separate server.
+    /// The storage of an application that runs as a separate server, which all bases share. `None`
+    /// if the application runs inside the test process.
     shared_storage: Option<Rc<Storage>>,
     plan: Plan,
     repetition: Repetition,

@@ -43,7 +43,7 @@ impl Process {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Plan {
     pub(super) processes: Vec<Process>,
-    /// That of the processes without a harness.
+    /// Where test results come from, for the processes without a harness.
     pub(super) reporting: Reporting,
     /// Set if the runner can change the order of its tests.
     pub(super) native: Option<NativeRunner>,

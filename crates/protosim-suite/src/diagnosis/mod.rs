@@ -59,7 +59,8 @@ use crate::queue::BASIC_SCHEDULES;
 /// A result that this many other seeds share does not depend on the seed.
 const OTHER_SEEDS: u64 = 4;
 
-/// The same for a test that runs alone, where runs are cheap.
+/// If a test runs alone, a result that this many other seeds share does not depend on the seed.
+/// Such runs are cheap.
 const ALONE_SEEDS: u64 = 8;
 
 /// A failure that survives this many other interleavings is no race.

@@ -26,7 +26,8 @@ pub(super) const SHORTEST_HOLD: Span = Span::from_us(50);
 /// Runtimes take naps of up to this length before they hand work to another thread.
 pub(super) const RUNTIME_NAP: Span = Span::from_us(500);
 
-/// The same for CPython, whose threads ask for the interpreter's lock only after 5 ms.
+/// The longest nap that CPython takes before it hands work to another thread. Its threads ask for
+/// the interpreter's lock only after 5 ms.
 const INTERPRETER_NAP: Span = Span::from_ms(8);
 
 /// How exactly the length of the shortest hold is determined.

@@ -1,9 +1,9 @@
 //! Decides which failures of a test command get the experiments that find their causes.
 //!
-//! Those take a dozen runs, so one failure usually stands for all with its signature. But a margin
-//! and a race can fail the same assertion. So a later failure gets its own experiments if its run
-//! has lacked something that each known cause needs. Until these have found a cause for it, its
-//! signature is no warning.
+//! The experiments take a dozen runs, so one failure usually stands for all with its signature. But
+//! a margin and a race can fail the same assertion. So a later failure gets its own experiments if
+//! its run has lacked something that each known cause needs. Until these have found a cause for it,
+//! its signature is no warning.
 //!
 //! A long pause hides what a short one would have shown: it breaks a deadline whether or not there
 //! is also a deadlock. So a failure that a known margin explains gets one run with a shorter pause.

@@ -42,9 +42,11 @@ const URGENT_DATES: u64 = 2;
 pub(super) struct Batches {
     begun: u64,
     dates_begun: u64,
-    /// The time of those with a date, apart from that of the tests which are not there for the date.
+    /// The time of the batches with a date, apart from the time of the tests that are not there for
+    /// the date.
     dated: Costs,
-    /// The same for those without a date in which all tests have passed.
+    /// The overhead of the batches without a date in which all tests passed: their time, apart from
+    /// the time of the tests.
     overhead: Costs,
     /// The time that was planned for all other passengers.
     reordered_ns: u64,
@@ -85,9 +87,10 @@ impl Batch {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SeatResult<'a> {
     Passed(&'a TestEffort),
-    /// It has failed, which it must now do alone.
+    /// The test failed in the batch, and must now fail alone.
     Failed,
-    /// The same, but that may take a while. Until then, further batches may show a worse failure.
+    /// The test failed after a pause, and confirming the failure alone may take a while. Until
+    /// then, further batches may show a worse failure.
     FailedAfterPause,
     /// It has reached the time limit.
     Overran,

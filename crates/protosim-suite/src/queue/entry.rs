@@ -21,16 +21,17 @@ const BATCH_TIME_RATIO: u64 = 4;
 /// The time of a test counts this many times if it has one thread, and so far fewer schedules.
 const SINGLE_THREAD_WEIGHT: u64 = 4;
 
-/// The same if it only uses the clock or random numbers.
+/// The time of a test counts this many times if the test only uses the clock or random numbers.
 const SEQUENTIAL_WEIGHT: u64 = 16;
 
-/// The same if it has nothing to do with the changed code.
+/// The time of a test counts this many times if the test has nothing to do with the changed code.
 const UNCHANGED_WEIGHT: u64 = 4;
 
-/// The same if it has failed the command already.
+/// The time of a test counts this many times if the test has already failed the command.
 const FAILED_WEIGHT: u64 = 16;
 
-/// Its time also counts once more for each round without a new interleaving, up to this many times.
+/// The time of a test also counts once more for each round without a new interleaving, up to this
+/// many times.
 const STALE_WEIGHT_MAX: u64 = 4;
 
 /// Why a test comes early. Lower ones are first.

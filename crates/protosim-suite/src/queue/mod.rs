@@ -47,8 +47,11 @@ pub(crate) const BASIC_SCHEDULES: u64 = TestProfile::DIRECTED_SCHEDULES + 3 * RO
 /// and a tick between any two readings of the clock.
 const SEQUENTIAL_DIRECTED: u64 = 2;
 
-/// The same for a test that has no timers and cannot afford its basic schedules, such as a stress test.
-/// These two put its threads in opposite orders, and the other directed schedules aim at timers.
+/// The number of directed schedules that are urgent for a test that has no timers and cannot afford
+/// its basic schedules, such as a stress test.
+///
+/// These two schedules put the test's threads in opposite orders. The other directed schedules aim
+/// at timers.
 const UNTIMED_DIRECTED: u64 = 2;
 
 /// Each test with nodes gets this many before any gets more. The later ones outlast the timeouts of most
@@ -75,16 +78,19 @@ const NODES_PERCENT: u64 = 60;
 /// The whole suite gets one in this many seconds.
 const SUITE_PERIOD: u64 = 5;
 
-/// The same for its first runs, once the concurrent tests have their basic schedules.
+/// The first runs of the whole suite get one in this many seconds, once the concurrent tests have
+/// their basic schedules.
 const FIRST_SUITE_PERIOD: u64 = 3;
 
-/// Those runs include each special date.
+/// How many runs of the whole suite count as its first runs. They include each special date.
 pub(crate) const FIRST_SUITE_RUNS: u64 = 36;
 
-/// This many reverse the order and change the circumstances. They need not wait for their share.
+/// This many runs of the whole suite reverse the order and change the circumstances. They need not
+/// wait for their share.
 const URGENT_SUITE_RUNS: u64 = 2;
 
-/// They even precede all tests, if they fit into one in this many seconds of the whole search.
+/// The urgent runs of the whole suite even precede all tests, if they fit into one in this many
+/// seconds of the whole search.
 const CHEAP_SUITE_PERIOD: u64 = 20;
 
 /// How much a search may do.
@@ -558,8 +564,8 @@ impl TestQueue {
         self.spent_ns += wall_ns;
     }
 
-    /// Counts the time of the experiments on a failure against the share of the entry with this `index`.
-    /// Those on a failure of the whole suite take dozens of its runs.
+    /// Counts the time of the experiments on a failure against the share of the entry at `index`.
+    /// The experiments on a failure of the whole suite take dozens of suite runs.
     pub(crate) fn add_experiments(&mut self, index: Option<usize>, wall_ns: u64) {
         self.spent_ns += wall_ns;
         if let Some(index) = index {

@@ -232,7 +232,7 @@ pub(super) struct TestRow<'a> {
     pub(super) name: &'a str,
     /// What the search has found.
     pub(super) status: TestStatus,
-    /// The same in more words.
+    /// A longer description of what the search has found for the test.
     pub(super) details: String,
     /// What could make its runs differ.
     pub(super) uses: String,

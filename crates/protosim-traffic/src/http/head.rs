@@ -10,7 +10,7 @@ const LINE_MAX: usize = 8192;
 pub struct Head<'a> {
     /// The start line.
     pub line: &'a str,
-    /// The same without the version, such as `GET /orders?page=2` or `404 Not Found`.
+    /// The start line without the HTTP version, such as `GET /orders?page=2` or `404 Not Found`.
     pub title: &'a str,
     /// Whether it is a request.
     pub is_request: bool,

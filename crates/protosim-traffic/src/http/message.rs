@@ -60,7 +60,8 @@ impl Request {
         }))
     }
 
-    /// The same method with another target, other headers and another body, whose length it sets.
+    /// Returns a request with this request's method and the given target, headers and body. The
+    /// content length is set to match the body.
     #[must_use]
     pub fn rewritten(
         &self,

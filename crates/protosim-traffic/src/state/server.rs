@@ -17,7 +17,7 @@ pub(super) struct Product {
     pub(super) engine: Engine,
     /// The file names of its server programs.
     pub(super) servers: &'static [&'static str],
-    /// Those of its clients.
+    /// The file names of the product's client programs.
     pub(super) clients: &'static [&'static str],
     /// Its default administrators. An empty name leaves the choice to the client.
     pub(super) administrators: &'static [&'static str],

@@ -52,7 +52,7 @@ pub(super) enum Problem {
 }
 
 impl Problem {
-    /// Those of the affected jobs that may each have a cause of their own.
+    /// Selects the affected jobs that may each have a cause of their own.
     pub(super) fn examined(self, jobs: &[JobId]) -> &[JobId] {
         if let Self::Untaken(_) = self { &jobs[..1] } else { jobs }
     }

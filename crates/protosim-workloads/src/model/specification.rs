@@ -50,7 +50,7 @@ pub trait Model: Oracle + Debug {
         self.examples().iter().any(|example| example.split(' ').any(is_key))
     }
 
-    /// The same model with this isolation level, if it has transactions.
+    /// Returns this model with the isolation level `level`, or `None` if it has no transactions.
     fn with_isolation(&self, level: Level) -> Option<Arc<dyn Model>> {
         None
     }

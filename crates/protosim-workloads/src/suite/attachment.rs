@@ -48,7 +48,7 @@ enum Greeting {
     Unsupported(RunnerVersion),
     /// The plugin has turned off the parallel workers that the user has configured.
     Serialized(RunnerVersion),
-    /// Those workers would run any two tests at the same time.
+    /// The parallel workers that the user has configured would run any two tests at the same time.
     Overlapping,
 }
 

@@ -15,11 +15,11 @@ pub(super) const UNSTABLE_OPTIONS: &str = "RUSTC_BOOTSTRAP";
 /// The `main` function of a test executable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Harness {
-    /// That of Rust's standard library.
+    /// The test harness of Rust's standard library.
     Libtest,
-    /// That of Go's package `testing`.
+    /// The test harness of Go's package `testing`.
     Go,
-    /// That of GoogleTest.
+    /// The test harness of GoogleTest.
     GoogleTest,
 }
 

@@ -51,7 +51,7 @@ pub enum Scope {
     Test(String),
     /// These two, on threads of one process.
     Pair(String, String),
-    /// Those that its harness runs in this order.
+    /// The tests of this `Order`, which the harness runs in that order.
     Ordered(Order),
     /// None: it only prints their names.
     Listing,
@@ -64,7 +64,7 @@ impl Launch {
         Self { scope, ..self.clone() }
     }
 
-    /// The same command, counted as one test.
+    /// Returns a copy of this launch whose whole command counts as one test.
     pub(super) fn as_one_test(&self) -> Self {
         Self { harness: None, ..self.with_scope(Scope::Test(self.program.name.clone())) }
     }

@@ -38,7 +38,8 @@ pub(super) enum Reason {
     Calm,
     /// It has passed, and usually leaves these behind.
     Passed(Leftovers),
-    /// The same, but a hostile network has kept it from cleaning up.
+    /// A hostile network has kept the test from cleaning up. The value is what the test usually
+    /// leaves behind.
     Disrupted(Leftovers),
     /// It has failed while a goroutine is held, and may not have cleaned up. But that goroutine must not
     /// panic when it goes on.

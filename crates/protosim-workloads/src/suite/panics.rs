@@ -24,7 +24,7 @@ impl Panics {
         self.report.is_empty()
     }
 
-    /// That panic, if it comes from the code under test.
+    /// The first panic in the output, if it comes from the code under test.
     pub(super) fn library_error(&self, test: &str) -> Option<LibraryError> {
         // The summary of libtest follows the output of the test.
         let lines = self.report.iter().map(String::as_str).take_while(|line| *line != "successes:");

@@ -235,7 +235,7 @@ impl Raft {
         matches!(self.role, Role::Leader { .. })
     }
 
-    /// The same server with planted bugs.
+    /// Plants `bugs` in this server.
     pub fn with(self, bugs: &[Bug]) -> Self {
         Self { bugs: bugs.to_vec(), ..self }
     }

@@ -100,7 +100,8 @@ fn run(main: impl FnOnce() -> ExitCode) -> ! {
     process::exit((0..=u8::MAX).find(|number| ExitCode::from(*number) == code).map_or(1, i32::from))
 }
 
-/// The same on a stack as large as that of `main`. The threads of the harness have a quarter.
+/// Runs a server's `main` and then ends the process. The function gets a stack as large as a main
+/// thread's, because the threads of the harness have only a quarter of that.
 pub(super) fn server(main: impl FnOnce() -> ExitCode + Send) -> ! {
     thread::scope(|scope| {
         let thread = thread::Builder::new().name("main".to_owned()).stack_size(MAIN_STACK_BYTES);

@@ -24,7 +24,8 @@ pub(super) const REPEATED_FETCH: Property = Property::cost(
 /// 5,000 drawn runs, one replica did so twice.
 const REPETITIONS_MAX: u32 = 4;
 
-/// The same for headers, which a replica does not keep when a view ends.
+/// How often one incarnation may fetch the same headers again. A replica does not keep headers when
+/// a view ends.
 const HEADERS_REPEATED_MAX: u32 = 8;
 
 /// The number of requests that the checker keeps for each replica.

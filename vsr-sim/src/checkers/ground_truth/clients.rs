@@ -78,9 +78,9 @@ pub(in super::super) struct Evicted {
 struct ClientFacts {
     /// The newest request.
     sent: Option<SentRequest>,
-    /// When that request was first sent.
+    /// When the newest request was first sent.
     sent_at: Time,
-    /// The same, if the client still waits for the reply.
+    /// When the newest request was first sent, if the client still waits for the reply.
     waits_since: Option<Time>,
     /// The checksum of the result in the first reply to that request that reached the client.
     received: Option<Checksum>,

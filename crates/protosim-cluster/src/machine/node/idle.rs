@@ -87,7 +87,8 @@ impl Node {
         true
     }
 
-    /// The same for a packet of the machine's own kernel.
+    /// Whether a packet from the machine's own kernel belongs to a dropped connection. The kernel
+    /// may get a reset.
     pub(super) fn drops_outgoing(&mut self, packet: &Packet) -> bool {
         let Some(how) = self.dropped(packet) else { return false };
         if let (Dropped::Reset, Some(reset)) = (how, packet.refusal()) {

@@ -72,7 +72,7 @@ impl Default for DiskRates {
 }
 
 impl DiskRates {
-    /// The same disk without random faults and long delays.
+    /// Returns these disk rates without random faults and long delays.
     #[must_use]
     pub const fn without_faults(self) -> Self {
         Self {

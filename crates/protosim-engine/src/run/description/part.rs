@@ -177,7 +177,7 @@ pub enum RowChange {
     Missing,
     /// It has wrong values.
     Changed {
-        /// Those values.
+        /// The wrong values in the row.
         cells: Vec<CellChange>,
     },
 }

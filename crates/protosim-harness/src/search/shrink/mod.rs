@@ -8,7 +8,7 @@
 //! and keeps the first one that still fails. This file orders the passes for state machines,
 //! `fragile` orders them for real programs, and the other modules produce the candidates.
 //!
-//! Those modules:
+//! The modules that produce candidates:
 //!
 //! - `recorded`: replaces chance by lists.
 //! - `remove`, `renumber`: drop steps, packets or nodes, and adjust what refers to later ones.
@@ -54,7 +54,8 @@ const REPETITIONS: u64 = 2;
 /// slow protocol has few runs in a minute, so it has a limit of its own.
 const EVENTS_FACTOR: u64 = 300;
 
-/// The same limit for short runs.
+/// The lowest limit on the events of all candidates together, which applies if the original run is
+/// short. It is divided by the system's `run_cost`.
 const EVENTS_MIN: u64 = 2_000_000;
 
 /// How many steps the check of a candidate's history may take. A short history needs far fewer, and

@@ -29,7 +29,7 @@ pub(super) const fn fails_by_chance(disk: &DiskRates) -> bool {
     tail_ppm | error_ppm | rot_ppm | lost_ppm | misdirected_ppm | misread_ppm > 0
 }
 
-/// The same run with a list of lost, late and duplicated packets instead of rates.
+/// Proposes `scenario` with a list of its lost, late and duplicated packets instead of rates.
 pub(super) fn packet_faults<'a>(
     system: &System,
     scenario: &'a Scenario,

@@ -72,7 +72,7 @@ pub(super) enum Pass<'a, C> {
 }
 
 impl<C> Pass<'_, C> {
-    /// The same pass, unless the test fixes what it would change.
+    /// Returns this pass, or `Skip` if the test sets a fixed value for what the pass would change.
     pub(super) fn unless_fixed<T>(self, fixed: Option<T>) -> Self {
         self.unless(fixed.is_some())
     }

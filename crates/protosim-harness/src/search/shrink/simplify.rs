@@ -141,7 +141,7 @@ pub(super) fn fewer_requests(scenario: &Scenario) -> Candidates<'_, Scenario> {
     }))
 }
 
-/// The same step, except that its request has no condition.
+/// Returns a copy of `step` whose request has no condition.
 pub(super) fn unconditional(system: &System, step: &UntypedStep) -> UntypedStep {
     let mut step = step.clone();
     if let Action::Request(request) = &mut step.action

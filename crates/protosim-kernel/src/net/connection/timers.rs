@@ -25,7 +25,8 @@ const SYN_ACK_RETRIES: u32 = 5;
 /// `tcp_retries2`, and the time that Linux derives from it.
 const RETRIES: u32 = 15;
 const RETRIES_TIMEOUT: Nanos = 924_600 * MILLISECOND;
-/// The same for a closed socket, which has eight retries.
+/// How long a closed socket retransmits before it gives up: the time that Linux derives from eight
+/// retries.
 const ORPHAN_RETRIES_TIMEOUT: Nanos = 102_200 * MILLISECOND;
 /// How long `TIME_WAIT` lasts, and how long a closed socket waits for the end of its peer.
 pub(in crate::net) const TIME_WAIT_LENGTH: Nanos = 60 * SECOND;

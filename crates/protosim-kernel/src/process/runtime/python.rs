@@ -41,7 +41,7 @@ const LIBRARY_ODDS: u64 = 128;
 const ABSENCES: [Nanos; 4] = [0, MILLISECOND, MILLISECOND, 8 * MILLISECOND];
 
 /// For a report, each thread is traced after a switch: every few bytecodes, for this many stops.
-/// Those in the user's code weigh more, because a stack trace needs a copy of the process.
+/// Stops in the user's code weigh more, because a stack trace needs a copy of the process.
 const TRACE_DISTANCE: u64 = 3;
 const TRACE_BUDGET: u32 = 400;
 const OWN_STOP_WEIGHT: u32 = 40;

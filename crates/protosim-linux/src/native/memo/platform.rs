@@ -33,7 +33,8 @@ use crate::{SpinLoop, coarse_time};
 /// Catching up leaves a checkpoint after this much work. It doubles with each one.
 const CHECKPOINT_WORK: Duration = Duration::from_millis(24);
 
-/// The same for its last turn, where other runs are likely to diverge too.
+/// The last turn of catching up leaves a checkpoint after only this much work, because other runs
+/// are likely to diverge there too.
 const LAST_CHECKPOINT_WORK: Duration = Duration::from_millis(8);
 
 /// A spin loop that takes longer to find may be a computation, so later commands judge it again.

@@ -59,7 +59,8 @@ pub(super) fn source_line(log: &TrialProxy, difference: &Difference) -> Part {
     Part::preformatted(format!("{} {verb} at {location}\n    {code}", SIDES[call.side]).trim_end())
 }
 
-/// That line, with its call and what that does there.
+/// The line of the application that acts on a stale read or fails, with the call that runs the line
+/// and a verb for what the call does there.
 pub(super) fn origin<'a>(
     log: &'a TrialProxy,
     difference: &Difference,

@@ -30,7 +30,7 @@ pub(super) const JVM_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:-Back
 /// The file through which the JUnit Platform finds its listeners.
 const SERVICE: &str = "org.junit.platform.launcher.TestExecutionListener";
 
-/// The same for its filters.
+/// The file through which the JUnit Platform finds its filters.
 const FILTER_SERVICE: &str = "org.junit.platform.launcher.PostDiscoveryFilter";
 
 /// The plan for a `java` command, which is an ordinary executable unless it starts the launcher.

@@ -27,9 +27,9 @@ const BULK_SEQUENCES: usize = 2;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Templates {
     pub(crate) groups: Vec<Group>,
-    /// Those without an ID, such as the work of an operator.
+    /// The templates without an ID, such as the work of an operator.
     pub(crate) shared: Vec<Template>,
-    /// Copies of those with `@barrier`.
+    /// Copies of the templates with `@barrier`.
     pub(crate) barriers: Vec<Template>,
     pub(crate) promises: Vec<ReplyPromise>,
 }

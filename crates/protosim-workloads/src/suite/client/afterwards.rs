@@ -234,8 +234,8 @@ impl SuiteRunner {
 
     /// Corrects the results of a launch that is over. Returns whether its exit code is meaningless.
     ///
-    /// That of a process which has died while it lingered is. Without the simulator it would have been gone
-    /// by then, so only an error of the code under test counts.
+    /// The exit code is meaningless if the process died while it lingered. Without the simulator
+    /// the process would have been gone by then, so only an error of the code under test counts.
     pub(super) fn amend(&mut self, running: &Running, tests: &mut Vec<Test>) -> bool {
         let is_excused = self.afterwards.ignores_assertions || self.is_lingering();
         self.afterwards.linger = None;

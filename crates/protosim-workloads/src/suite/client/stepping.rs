@@ -72,7 +72,7 @@ pub(super) enum Mode {
 /// What a plugin is told.
 enum Answer {
     Run,
-    /// The same, in a line that belongs to the test's own schedule.
+    /// Run the test. The string is the line to send, which belongs to the test's own schedule.
     Line(String),
     Skip,
     Order,

@@ -16,7 +16,8 @@ pub(super) const BYTECODE_REGISTER: usize = 5;
 /// The distance from the frame pointer down to the frame's method.
 const METHOD_SLOT: u64 = 3 * 8;
 
-/// The same for the bytecode of a caller, in JDK 9 and later, and in JDK 8.
+/// The distance from the frame pointer down to a caller's bytecode pointer: first in JDK 9 and
+/// later, then in JDK 8.
 const BYTECODE_SLOTS: [u64; 2] = [8 * 8, 7 * 8];
 
 const HAS_LINE_TABLE: u64 = 1;

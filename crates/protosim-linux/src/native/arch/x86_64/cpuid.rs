@@ -14,7 +14,7 @@ use crate::native::arch::CpuFeatures;
 /// The name of each feature in one register, and its bit.
 type Features = &'static [(&'static str, u32)];
 
-/// Those of x86-64-v3, and AES.
+/// The features in `ecx` of CPUID leaf 1: the x86-64-v3 features, and AES.
 const LEAF_1_ECX: Features = &[
     ("sse3", 0),
     ("pclmulqdq", 1),
