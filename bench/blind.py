@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Sweeps old releases that were chosen by their dates alone, and prints the failures of each.
 
-docs/results/blind.md has the method and the results. The script knows nothing about any bug:
+bench/records/blind.md has the method and the results. The script knows nothing about any bug:
 matching its failures to later fixes is done by hand. It needs micromamba, pip, npm, redis-server
 and python3-psycopg2.
 """

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Searches for published bugs in released programs, and writes the table of docs/real-bugs.md.
+"""Searches for published bugs in released programs, and updates bench/records/real-bugs.md.
 
 It needs Debian 12, micromamba, pip, npm, redis-server, and the Debian packages that it names if
 they are missing. Each test is a file of examples/. This script chooses versions and recognizes
@@ -29,7 +29,7 @@ from common import PACKAGES, ROOT, debian_version, log, open_counter, run_with_b
 from releases import PYTHON_QUEUES, install_release
 from search_costs import SearchCosts
 
-PAGE = ROOT / "docs/real-bugs.md"
+PAGE = ROOT / "bench/records/real-bugs.md"
 SEARCHES_MARK = "<!-- table of searches -->"
 RANGE = 1_000_000
 
@@ -295,7 +295,7 @@ def write(number, column, cell):
     page, row = PAGE.read_text(), ROWS[number]
     line = re.search(rf"^\| {number} \|.*", page, re.M)[0]
     cells = [it.strip() for it in line.split("|")[1:-1]]
-    cells[1:3] = f"[{row.bug}](../examples/{row.test})", label(row.affected)
+    cells[1:3] = f"[{row.bug}](../../examples/{row.test})", label(row.affected)
     cells[column] = cell
     PAGE.write_text(page.replace(line, f"| {' | '.join(cells)} |"))
     print(f"row {number}: {cell}", flush=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the tests of examples/systems, and replaces their rows in docs/results/compatibility.md.
+"""Runs the tests of examples/systems, and replaces their rows in bench/records/compatibility.md.
 
 It needs Debian 12, micromamba, pip, and the Debian packages that it names if they are missing. The
 exit code is 1 if a calm run does not pass, a seed has no verdict, or a hash does not repeat.
@@ -17,7 +17,7 @@ from pathlib import Path
 
 from common import CONDA, PACKAGES, PIP, ROOT, debian_version, install_once, log, open_counter
 
-PAGE = ROOT / "docs/results/compatibility.md"
+PAGE = ROOT / "bench/records/compatibility.md"
 EXAMPLES = ROOT / "examples/systems"
 
 # A package is `NAME` from Debian, `NAME=VERSION` from conda-forge, or `NAME==VERSION` from PyPI.

@@ -1,4 +1,4 @@
-"""Renders the results as docs/results/planted-bugs.md."""
+"""Renders the results as bench/records/planted-bugs.md."""
 
 from statistics import median
 
@@ -14,7 +14,7 @@ TEMPLATE = """\
 [The corpus](../../tests/corpus/README.md) has small programs with planted bugs. Each bug is switched
 on alone, and swept from seed 0 with default settings. Many of them were written to show a gap in
 the simulator, so the share that is found does not predict the share in your code. See also the
-[real bugs](../real-bugs.md), and the [track record for VSR](../vsr/track-record.md).
+[real bugs](real-bugs.md), and the [track record for VSR](../../docs/vsr/track-record.md).
 
 {summary}
 

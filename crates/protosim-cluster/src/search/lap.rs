@@ -34,7 +34,7 @@ pub(super) struct Entry {
 }
 
 /// Whether the seeds with this remainder belong to laps. Per CPU second, the lists find the most in
-/// applications, and random faults in databases: see `docs/results/planted-bugs.md`.
+/// applications, and random faults in databases: see `bench/records/planted-bugs.md`.
 const fn is_lap_slot(mix: FaultMix, slot: u64) -> bool {
     match mix {
         FaultMix::Application if slot < SPRINT => slot % 6 != 2,

@@ -1,4 +1,4 @@
-//! Measures every figure of docs/results/performance.md in one run, and prints a table.
+//! Measures the speed and the memory of the simulator in one run, and prints a table.
 //!
 //! `cargo run --release --bin sim-figures -- [PART...]`, where a part is broadcast, calm, swarm,
 //! long, threads, memory, allocations, scaling or million. The default is everything except
