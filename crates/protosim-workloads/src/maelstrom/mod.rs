@@ -2,7 +2,7 @@
 //!
 //! Each node is a program on a machine of its own. Maelstrom's clients and services are agents on
 //! machines without programs. A message travels as one datagram, so it has all faults of packets.
-//! `docs/guides/maelstrom.md` says where the result differs from Maelstrom's.
+//! `docs/reference/compatible-tools.md` says where the result differs from Maelstrom's.
 //!
 //! | module | role |
 //! |---|---|

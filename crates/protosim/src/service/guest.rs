@@ -122,7 +122,7 @@ where
     run(|| R::serve(&mut Client { call, servers }, request_timeout))
 }
 
-/// Speaks the client protocol in `docs/guides/linearizability.md`.
+/// Speaks the client protocol in `docs/reference/stores.md`.
 struct Client<F> {
     call: F,
     servers: u8,
