@@ -188,7 +188,7 @@ def supported():
 These tables come from [`supported.toml`](../../crates/protosim-plugins/supported.toml). A nightly
 job tests the oldest and the newest version in each row, and also the latest release that it can
 install. Other versions often work too. If one does not,
-[the summary says so](../guides/flaky-tests.md#if-a-plugin-does-not-attach)."""
+[the summary says so](test-command.md#if-a-plugin-does-not-attach)."""
     headings = {
         "runners": "Test runners, for [`protosim test`](../guides/flaky-tests.md)",
         "frameworks": "Web frameworks, for [`--web-races`](../guides/web-races.md)",
