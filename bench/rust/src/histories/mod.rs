@@ -1,12 +1,10 @@
-//! Generates histories for benchmarks: clients of one register or of a hundred, which wait and
-//! sometimes crash.
+//! Generates histories for benchmarks: clients of one register or queue, which wait and sometimes
+//! crash.
 
 pub mod transactions;
 
 use linearizability::{
-    CasRegisterInput, CasRegisterOutput, Completion, History, KeyValueCall, KeyValueInput,
-    KeyValueOutput, Operation, QueueInput, Recorder, RegisterInput, RegisterOutput, Symbol,
-    Symbols,
+    CasRegisterInput, CasRegisterOutput, Completion, History, Operation, QueueInput, Recorder,
 };
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
@@ -247,113 +245,4 @@ impl World {
         let output = CasRegisterOutput::Value(values[0]);
         self.operations[index].completion = Some(Completion { at: self.time, output });
     }
-}
-
-/// A key-value history of `operations` by 50 clients on 100 keys. Each value is written once.
-pub fn key_value(
-    operations: usize,
-    seed: u64,
-) -> (Symbols, History<KeyValueInput, KeyValueOutput>) {
-    const KEYS: usize = 100;
-    const CLIENTS: usize = 50;
-    let mut random = Random(ChaCha8Rng::seed_from_u64(seed));
-    let mut symbols = Symbols::new();
-    let keys: Vec<Symbol> =
-        (0..KEYS).map(|key| symbols.intern(format!("k{key}").as_bytes())).collect();
-    let mut states: Vec<Option<Symbol>> = vec![None; KEYS];
-    let mut clients = [Client::Idle; CLIENTS];
-    let mut recorded: Vec<Operation<KeyValueInput, KeyValueOutput>> =
-        Vec::with_capacity(operations);
-    let mut time = 0;
-    while recorded.len() < operations
-        || clients.iter().any(|client| !matches!(client, Client::Idle))
-    {
-        time += 1;
-        let client = random.below(CLIENTS);
-        clients[client] = match clients[client] {
-            Client::Idle if recorded.len() == operations => Client::Idle,
-            Client::Idle => {
-                let key = random.below(KEYS);
-                let id = recorded.len();
-                let fresh = format!("v{id}");
-                let call = match random.below(4) {
-                    0 => KeyValueCall::Put(symbols.intern(fresh.as_bytes())),
-                    1 => KeyValueCall::Cas {
-                        expected: states[key],
-                        new: symbols.intern(fresh.as_bytes()),
-                    },
-                    _ => KeyValueCall::Get,
-                };
-                let input = KeyValueInput { key: keys[key], call };
-                let process = client as u64;
-                recorded.push(Operation {
-                    id: id as u64,
-                    process,
-                    call: time,
-                    input,
-                    completion: None,
-                });
-                Client::Asked(id)
-            }
-            Client::Asked(id) => {
-                let input = recorded[id].input;
-                let key = keys.iter().position(|key| *key == input.key).expect("one of them");
-                let output = match input.call {
-                    KeyValueCall::Put(value) => {
-                        states[key] = Some(value);
-                        KeyValueOutput::Done
-                    }
-                    KeyValueCall::Cas { expected, new } if expected == states[key] => {
-                        states[key] = Some(new);
-                        KeyValueOutput::Swapped
-                    }
-                    KeyValueCall::Cas { .. } => KeyValueOutput::Was(states[key]),
-                    _ => states[key].map_or(KeyValueOutput::Absent, KeyValueOutput::Value),
-                };
-                recorded[id].completion = Some(Completion { at: i64::MAX, output });
-                Client::Answered(id)
-            }
-            Client::Answered(id) => {
-                recorded[id].completion.as_mut().expect("it took effect").at = time;
-                Client::Idle
-            }
-        };
-    }
-    (symbols, History::from_operations(recorded).expect("clients wait for their answers"))
-}
-
-/// A history of reads and writes of one register. Each value is written once.
-pub fn read_write(
-    operations: usize,
-    clients: usize,
-    seed: u64,
-) -> History<RegisterInput<u64>, RegisterOutput<u64>> {
-    let shape = Shape { operations, clients, crashed: 0, values: None, bad: false };
-    let mut random = Random(ChaCha8Rng::seed_from_u64(seed));
-    let mut state = 0;
-    let mut fresh = 0;
-    // The intervals of the other history, with our own operations in the order of their effects.
-    let intervals = register(shape, seed).into_operations();
-    let recorded = intervals
-        .into_iter()
-        .map(|operation| {
-            let at = operation.returned();
-            let (input, output) = match random.below(2) {
-                0 => (RegisterInput::Read, RegisterOutput::Value(state)),
-                _ => {
-                    fresh += 1;
-                    state = fresh;
-                    (RegisterInput::Write(state), RegisterOutput::Written)
-                }
-            };
-            Operation {
-                id: operation.id,
-                process: operation.process,
-                call: operation.call,
-                input,
-                completion: Some(Completion { at, output }),
-            }
-        })
-        .collect();
-    History::from_operations(recorded).expect("clients wait for their answers")
 }

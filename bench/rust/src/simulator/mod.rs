@@ -4,15 +4,14 @@
 //! Links take 1 to 10 ms and lose one packet in a hundred. A value without enough acknowledgements
 //! is sent again after 100 ms. At most 16 values are in flight.
 
-pub mod clusters;
 mod peers;
-pub mod processor;
 mod window;
 
 pub use peers::{by_madsim, by_turmoil};
 #[path = "../../../../crates/protosim-protocol/tests/world/broadcast.rs"]
 mod broadcast;
 
+use cpu_time::ThreadTime;
 use protosim_engine::engine::{LinkRates, Seed, Setup, Span, Time, World};
 
 use self::broadcast::{Broadcast, BroadcastNode};
@@ -43,9 +42,9 @@ impl Measured {
 
 /// Measures `run`, which returns the number of sent packets.
 fn measured(run: impl FnOnce() -> u64) -> Measured {
-    let start = processor::thread_ns();
+    let start = ThreadTime::now();
     let messages = run();
-    Measured { messages, cpu_ns: processor::thread_ns() - start }
+    Measured { messages, cpu_ns: start.elapsed().as_nanos() }
 }
 
 /// The links of the broadcast.
