@@ -7,7 +7,7 @@
 //! | events in EDN (Jepsen) | `{:process 0, :type :invoke, :f :write, :value 3, :time 10}` |
 //! | `history.txt`, `jepsen.log` | `0 :invoke :write 3` |
 //! | Porcupine's operations | `{"ClientId":0,"Input":{..},"Call":10,"Output":{..},"Return":12}` |
-//! | sessions of dbcop, Plume and AWDIT | `w(1,2,0,5)`, or `history.bincode` |
+//! | transactions without times | `{"process":0,"value":[["r","x",1],["w","x",2]]}` |
 //!
 //! Objects may be one on a line, in one list, or in a field of one object. Values of different types
 //! differ, so `3` is not `"3"`. The id of an operation is the number of its first line.
@@ -21,7 +21,6 @@
 //! # Ok::<(), linearizability::read::ReadError>(())
 //! ```
 
-mod bincode;
 mod calls;
 mod content;
 mod custom;
@@ -38,7 +37,6 @@ mod parser;
 mod porcupine;
 mod recognize;
 mod records;
-mod sessions;
 mod source;
 mod store;
 mod store_reader;
@@ -60,7 +58,6 @@ pub use store_reader::FailedWrite;
 pub use text::Text;
 pub use transactions::FileNames;
 
-use self::source::Source;
 use crate::transactions::History as Transactions;
 use crate::workloads::Workload;
 use crate::{History, HistoryError, KeyValue, KeyValueInput, KeyValueOutput};
@@ -372,20 +369,8 @@ pub fn read_texts(
     options: &ReadOptions,
     stop: Stop<'_>,
 ) -> Result<Recording, ReadError> {
-    match source::load(texts, options, stop)? {
-        (tape, Source::Calls(calls, format)) => {
-            content::of_calls(tape, calls, format, options, stop)
-        }
-        (tape, Source::Sessions(sessions, format)) => {
-            let is_committed =
-                |it: &&crate::transactions::Transaction| it.outcome == sessions::NO_TIME;
-            let completed = sessions.transactions.iter().filter(is_committed).count();
-            let (content, notes) =
-                transactions::of_sessions(tape, sessions, &options.initial, stop)?;
-            let format = format!("{format}, transactions");
-            Ok(Recording { notes, ..Recording::new(content, format, completed) })
-        }
-    }
+    let (tape, calls, format) = source::load(texts, options, stop)?;
+    content::of_calls(tape, calls, format, options, stop)
 }
 
 impl Recording {

@@ -1,5 +1,5 @@
-//! Compares the command with other checkers of transactions on the same histories. It measures the
-//! CPU time of whole programs, and prints ratios.
+//! Compares the command with other checkers of transactions on the same histories, each in a format
+//! that the checker reads. It measures the CPU time of whole programs, and prints ratios.
 //!
 //! ```sh
 //! CARGO_PROFILE_RELEASE_LTO=fat cargo build --release -p linearizability-cli
@@ -43,9 +43,10 @@ fn main() {
     );
 
     let registers = generate(Workload { lists: false, ..workload }, 2);
+    write(&path("registers.jsonl"), &registers.json());
     write(&path("plume.txt"), &registers.plume());
     for (level, other) in [("read-committed", "read-committed"), ("causal", "causal")] {
-        let found = measure(&format!("{own} {} --level {level}", path("plume.txt")));
+        let found = measure(&format!("{own} {} --level {level}", path("registers.jsonl")));
         println!("registers, {level}: {found}");
         compare("AWDIT", &format!("check -i {other}"), &path("plume.txt"), found);
     }
@@ -55,7 +56,8 @@ fn main() {
         generate(Workload { transactions: transactions / 500, lists: false, ..workload }, 3);
     let file = sessions.join("history.json");
     write(&file.display().to_string(), &small.dbcop());
-    let found = measure(&format!("{own} {} --level causal", file.display()));
+    write(&path("small.jsonl"), &small.json());
+    let found = measure(&format!("{own} {} --level causal", path("small.jsonl")));
     println!("registers, causal, {} transactions: {found}", transactions / 500);
     let directory = sessions.display().to_string();
     compare("DBCOP", "verify --consistency causal --input-dir", &directory, found);

@@ -135,6 +135,24 @@ impl Transactions {
         text
     }
 
+    /// One line of JSON for each transaction of registers. Like the formats of Plume and dbcop, it
+    /// has no times.
+    pub fn json(&self) -> String {
+        let access = |access: &Access| match access {
+            Access::Write(key, value) => format!(r#"["w",{key},{value}]"#),
+            Access::Read(key, values) => {
+                let value = values.first().map_or("null".to_owned(), u64::to_string);
+                format!(r#"["r",{key},{value}]"#)
+            }
+        };
+        let mut text = String::new();
+        for Transaction { client, accesses, .. } in &self.all {
+            let accesses: Vec<String> = accesses.iter().map(access).collect();
+            writeln!(text, r#"{{"process":{client},"value":[{}]}}"#, accesses.join(",")).ok();
+        }
+        text
+    }
+
     /// Plume's lines. The initial value is 0.
     pub fn plume(&self) -> String {
         let mut text = String::new();

@@ -148,34 +148,12 @@ fn a_value_that_no_transaction_wrote_is_assumed_only_at_first() {
 
 #[test]
 fn sessions_show_no_level_that_needs_times() {
-    let plume = "w(7,0,0,0)\nw(8,1,0,0)\nr(7,0,0,1)\nr(9,0,1,2)\n";
-    expect(plume, &[], 0, &["PASS  sequentially consistent", "each key is 0 at first"]);
-    expect(plume, &["--level", "strict-serializable"], 20, &["the history has none"]);
     let json = r#"{"process":0,"value":[["w","k",1]]}
 {"process":1,"value":[["r","k",null]]}
 {"process":0,"value":[["r","k",null]],"committed":false}"#;
     expect(json, &[], 0, &["PASS  sequentially consistent"]);
+    expect(json, &["--level", "strict-serializable"], 20, &["the history has none"]);
     expect(&json.replace("false", "true"), &[], 11, &["G-single-process"]);
-}
-
-#[test]
-fn the_binary_files_of_dbcop_are_read() {
-    let number = |number: u64| number.to_le_bytes().to_vec();
-    let transaction = |is_write: u8, value, is_committed: u8| {
-        [number(1), vec![is_write], number(3), number(value), vec![1, is_committed]].concat()
-    };
-    let file = |is_committed| {
-        let header = [0, 2, 1, 1, 1].map(number).concat();
-        let texts = [number(2), b"db".to_vec(), number(0), number(0)].concat();
-        let sessions =
-            [number(1), transaction(1, 5, is_committed), number(1), transaction(0, 5, 1)];
-        [header, texts, number(2), sessions.concat()].concat()
-    };
-    assert_eq!(run("history.bincode", &file(1), &[]).0, 0);
-    let (code, text, _) = run("history.bincode", &file(0), &[]);
-    assert!(code == 11 && text.contains("T1 read 3 = 5, but T2 wrote 5 and aborted"), "{text}");
-    let (code, _, errors) = run("history.bincode", &file(1)[..130], &[]);
-    assert!(code == 2 && errors.contains("cut off at transaction 2"), "{errors}");
 }
 
 #[test]

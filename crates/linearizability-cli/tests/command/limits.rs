@@ -8,18 +8,20 @@ use std::process::{Command, Stdio};
 /// A serial execution of sessions that follow each other in the file.
 fn serial() -> String {
     let (mut sessions, mut state, mut random) = (vec![String::new(); 8], [0; 64], 1_usize);
-    for transaction in 0..400 {
+    for _ in 0..400 {
         let mut draw = |bound| {
             random = random.wrapping_mul(1_103_515_245).wrapping_add(12_345) % (1 << 31);
             (random >> 8) % bound
         };
         let session = draw(8);
-        for _ in 0..3 {
+        let accesses = [(); 3].map(|()| {
             let (key, write) = (draw(64), draw(2));
             state[key] += write;
-            let (name, value) = (["r", "w"][write], state[key]);
-            writeln!(sessions[session], "{name}({key},{value},{session},{transaction})").unwrap();
-        }
+            let value = if state[key] == 0 { "null".to_owned() } else { state[key].to_string() };
+            format!(r#"["{}",{key},{value}]"#, ["r", "w"][write])
+        });
+        let accesses = accesses.join(",");
+        writeln!(sessions[session], r#"{{"process":{session},"value":[{accesses}]}}"#).unwrap();
     }
     sessions.concat()
 }

@@ -1,7 +1,7 @@
 //! Reads the operations of any model.
 
 use super::calls::{Calls, End};
-use super::source::{Source, load};
+use super::source::load;
 use super::tape::{Node, Tape, Value};
 use super::{ReadError, ReadErrorKind, ReadOptions, read_bytes, shorten};
 use crate::{Completion, History, Operation};
@@ -24,12 +24,7 @@ where
     I: DeserializeOwned,
     O: DeserializeOwned,
 {
-    let (tape, source) = load(&[&read_bytes(reader, options)?], options, &|| false)?;
-    let Source::Calls(calls, _) = source else {
-        let remedy = "Use `read` for transactions.";
-        let kind = ReadErrorKind::invalid("the file has sessions of transactions", remedy);
-        return Err(ReadError { line: 1, kind });
-    };
+    let (tape, calls, _) = load(&[&read_bytes(reader, options)?], options, &|| false)?;
     convert(&tape, &calls)
 }
 

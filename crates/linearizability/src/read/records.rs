@@ -11,12 +11,6 @@ pub(super) enum Format {
     Values(Language),
     /// Lines such as `0 :invoke :write 3`, possibly among other lines of a log.
     Lines,
-    /// Lines such as `w(1,2,0,5)`: key, value, session and transaction.
-    Plume,
-    /// Lines such as `w 1 2`. Other lines separate transactions and sessions.
-    Sessions,
-    /// dbcop's binary files.
-    Bincode,
 }
 
 /// A value of the file, or a part of the list that is the file.
@@ -30,21 +24,11 @@ pub(super) struct Root {
 
 /// Recognizes the format from the beginning of a text.
 pub(super) fn recognize(text: &[u8]) -> Format {
-    if super::bincode::is_bincode(text) {
-        return Format::Bincode;
-    }
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text).trim_ascii_start();
     let mut rest = text;
     while rest.first() == Some(&b';') {
         let end = memchr::memchr(b'\n', rest).unwrap_or(rest.len());
         rest = rest[end..].trim_ascii_start();
-    }
-    let is_plume = |line: &[u8]| matches!(line, [b'r' | b'w', b'(', digit, ..] if digit.is_ascii_digit() || *digit == b'-');
-    if is_plume(rest) {
-        return Format::Plume;
-    }
-    if matches!(rest, [b'r' | b'w', b' ', digit, ..] if digit.is_ascii_digit()) {
-        return Format::Sessions;
     }
     // Old versions of Knossos write each event as a list.
     if rest.starts_with(b"[:nemesis") {
@@ -150,15 +134,9 @@ pub(super) fn number(roots: &mut [Root]) -> bool {
 /// The names of a field that has all records, in a file with a single object.
 const WRAPPERS: [&str; 5] = ["history", "operations", "events", "ops", "data"];
 
-/// If the only value is a list of lists, or an object with a list of records, its parts.
+/// If the only value is an object with a list of records, its parts.
 fn unwrap(tape: &Tape, roots: Vec<Root>) -> Vec<Root> {
     let [root @ Root { node, .. }] = roots[..] else { return roots };
-    let roots_of = |list| tape.parts(list).map(|node| Root { node, ..root }).collect();
-    if let Some(list) = tape.list(node)
-        && tape.parts(list).all(|part| tape.list(part).is_some())
-    {
-        return roots_of(list);
-    }
     let Value::Map(map) = tape.value(node) else { return roots };
     let mut parts = tape.parts(map);
     while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
@@ -166,7 +144,7 @@ fn unwrap(tape: &Tape, roots: Vec<Root>) -> Vec<Root> {
             && WRAPPERS.contains(&&*tape.text(name))
             && !super::transactions::is_transaction(tape, value)
         {
-            return roots_of(list);
+            return tape.parts(list).map(|node| Root { node, ..root }).collect();
         }
     }
     roots
@@ -189,8 +167,6 @@ mod tests {
             ("[]", edn),
             ("0\t:invoke\t:write\t3", Format::Lines),
             ("[2026-01-01] INFO 0 :invoke :read nil", Format::Lines),
-            ("r(1,2,3,4)\n", Format::Plume),
-            ("w 0 1\n-----\nr 0 1", Format::Sessions),
         ] {
             assert_eq!(recognize(text.as_bytes()), expected, "{text}");
         }

@@ -5,14 +5,8 @@ use super::fields::{self, Field, Record};
 use super::outcome::Outcomes;
 use super::parser::Language;
 use super::records::{self, Format, Root};
-use super::sessions::{self, Sessions};
 use super::tape::{Parts, Tape};
-use super::{ReadError, ReadErrorKind, ReadOptions, Stop, bincode, events, shorten};
-
-pub(super) enum Source {
-    Calls(Calls, &'static str),
-    Sessions(Sessions, &'static str),
-}
+use super::{ReadError, ReadErrorKind, ReadOptions, Stop, events, shorten};
 
 pub(super) fn no_operations() -> ReadError {
     let kind = ReadErrorKind::invalid("the file has no operations", "Record at least one.");
@@ -26,11 +20,12 @@ pub fn lines(text: &[u8]) -> u64 {
 }
 
 /// Reads the texts of files, which have one format. Line numbers count through all of them.
+/// Also returns the name of the format.
 pub(super) fn load(
     texts: &[&[u8]],
     options: &ReadOptions,
     stop: Stop<'_>,
-) -> Result<(Tape, Source), ReadError> {
+) -> Result<(Tape, Calls, &'static str), ReadError> {
     let mut offsets = vec![0];
     for text in &texts[..texts.len().saturating_sub(1)] {
         offsets.push(offsets[offsets.len() - 1] + lines(text));
@@ -47,7 +42,7 @@ pub(super) fn load(
     let format = records::recognize(first);
     let is_foreign = |text: &[u8]| match (format, records::recognize(text)) {
         (Format::Values(_), Format::Values(_)) => false,
-        (first, other) => first != other || first == Format::Bincode,
+        (first, other) => first != other,
     };
     if let Some((_, offset)) = files.iter().skip(1).find(|it| is_foreign(it.0)) {
         let problem = "this file does not continue the first one";
@@ -55,17 +50,7 @@ pub(super) fn load(
         return Err(ReadError { line: offset + 1, kind });
     }
     let mut tape = Tape::new(fields::NAMES.iter().map(|(name, _)| *name));
-    let source = match format {
-        Format::Bincode => {
-            let note = "the file has no lines, so line numbers count its transactions".to_owned();
-            let transactions = bincode::read(first, &mut tape)?;
-            let sessions = Sessions { transactions, starts_at_zero: true, notes: vec![note] };
-            Source::Sessions(sessions, "dbcop's bincode")
-        }
-        Format::Plume => Source::Sessions(sessions::of_plume(&files, &mut tape)?, "Plume's events"),
-        Format::Sessions => {
-            Source::Sessions(sessions::of_lines(&files, &mut tape)?, "lines of sessions")
-        }
+    let (calls, name) = match format {
         Format::Lines => {
             let mut all = Vec::new();
             for (file, &(text, offset)) in files.iter().enumerate() {
@@ -75,11 +60,11 @@ pub(super) fn load(
                 }
                 all.extend(events);
             }
-            Source::Calls(calls::of_events(&tape, all, options)?, "lines of Jepsen's events")
+            (calls::of_events(&tape, all, options)?, "lines of Jepsen's events")
         }
         Format::Values(language) => of_values(&files, language, &mut tape, options, stop)?,
     };
-    Ok((tape, source))
+    Ok((tape, calls, name))
 }
 
 fn unknown_format(text: &[u8]) -> ReadErrorKind {
@@ -96,7 +81,7 @@ fn of_values(
     tape: &mut Tape,
     options: &ReadOptions,
     stop: Stop<'_>,
-) -> Result<Source, ReadError> {
+) -> Result<(Calls, &'static str), ReadError> {
     let (limit, mut count) = (options.bytes_max, 0_u32);
     let mut check = |tape: &Tape| {
         count += 1;
@@ -113,12 +98,12 @@ fn of_values(
         roots.extend(found.into_iter().map(|it| Root { line: it.line + offset, file, ..it }));
     }
     let are_numbered = records::number(&mut roots);
-    let mut source = of_roots(tape, &roots, language, options, stop)?;
-    if let (Source::Calls(calls, _), true) = (&mut source, are_numbered) {
+    let (mut calls, name) = of_roots(tape, &roots, language, options, stop)?;
+    if are_numbered {
         let note = "several records share a line, so line numbers count records instead";
         calls.notes.insert(0, note.to_owned());
     }
-    Ok(source)
+    Ok((calls, name))
 }
 
 fn of_roots(
@@ -127,16 +112,12 @@ fn of_roots(
     language: Language,
     options: &ReadOptions,
     stop: Stop<'_>,
-) -> Result<Source, ReadError> {
+) -> Result<(Calls, &'static str), ReadError> {
     let name = match language {
         Language::Json => ["events in JSON", "operations in JSON"],
         Language::Edn => ["events in EDN", "operations in EDN"],
     };
     let first = roots.first().ok_or_else(no_operations)?;
-    if roots.iter().all(|root| sessions::is_session(tape, root.node)) {
-        let nodes: Vec<_> = roots.iter().map(|root| root.node).collect();
-        return Ok(Source::Sessions(sessions::of_dbcop(tape, &nodes)?, "sessions of dbcop"));
-    }
     let map = |(count, root): (usize, &Root)| {
         let fail = |kind| ReadError { line: root.line, kind };
         if count % 256 == 255 && stop() {
@@ -164,5 +145,5 @@ fn of_roots(
         (calls::of_events(tape, maps.map(event).collect::<Result<_, _>>()?, options)?, name[0])
     };
     calls.notes.extend(outcomes.notes);
-    Ok(Source::Calls(calls, name))
+    Ok((calls, name))
 }

@@ -141,14 +141,6 @@ impl Tape {
         if number > NUMBER_MAX { Err(Full) } else { Ok(Scalar(TEXT << KIND_BITS | number)) }
     }
 
-    /// The scalar with this value.
-    pub(super) fn integer(&mut self, integer: i128) -> Result<Scalar, Full> {
-        match u32::try_from(integer) {
-            Ok(small @ ..100_000_000) => Ok(Scalar(small)),
-            Ok(_) | Err(_) => self.scalar(integer.to_string().as_bytes()),
-        }
-    }
-
     /// Adds the value that [`Tape::close`] ends.
     pub(super) fn open(&mut self) -> Result<Node, Full> {
         let node = self.next()?;

@@ -2,7 +2,6 @@
 
 use super::calls::{Call, Calls, End};
 use super::events::{field, scalar};
-use super::sessions::Sessions;
 use super::tape::{Node, Scalar, Tape, Value};
 use super::{Content, Initial, ReadError, ReadErrorKind, Stop, time};
 use crate::hash::Map;
@@ -34,27 +33,6 @@ impl Names for FileNames {
     fn time(&self, time: i64) -> Option<String> {
         self.scale.map(|scale| time::show(time, scale))
     }
-}
-
-/// The transactions of a file with sessions.
-pub(super) fn of_sessions(
-    tape: Tape,
-    sessions: Sessions,
-    initial: &Initial,
-    stop: Stop<'_>,
-) -> Result<(Content, Vec<String>), ReadError> {
-    let Sessions { transactions, starts_at_zero, mut notes } = sessions;
-    let mut history = History::without_times();
-    for transaction in transactions {
-        add(&tape, &mut history, (transaction, None), stop)?;
-    }
-    let zero = Initial::Value("0".to_owned());
-    let is_zero = starts_at_zero && *initial == Initial::Unknown;
-    if is_zero {
-        notes.push("each key is 0 at first, as usual in this format".to_owned());
-    }
-    let names = FileNames { tape, ..FileNames::default() };
-    Ok((finish(history, names, if is_zero { &zero } else { initial }, &mut notes)?, notes))
 }
 
 /// The transactions of a file with calls.

@@ -254,18 +254,14 @@ fn operations_of_go_programs_are_known() {
 
 #[test]
 fn sessions_without_times_are_transactions() {
-    let plume = "w(1,5,0,1)\nr(1,5,1,2)\nr(1,0,1,3)\n";
-    let lines = "w 1 5\n=====\nr 1 5\n-----\nr 1 7\n";
-    let dbcop = r#"[[{"events":[{"Write":{"variable":1,"version":5}}],"committed":true}],
- [{"events":[{"Read":{"variable":1,"version":5}}],"committed":true},
-  {"events":[{"Read":{"variable":1,"version":null}}],"committed":true}]]"#;
-    for text in [plume, lines, dbcop] {
-        let recording = recording(text).unwrap();
-        assert!(recording.notes[0].contains("no times"), "{:?}", recording.notes);
-        let Content::Transactions(history, _) = &recording.content else { panic!("{text}") };
-        assert_eq!(history.len(), 3, "{text}");
-        assert!(!transactions::check(history, Level::Causal).holds(), "{text}");
-    }
+    let text = r#"{"process":0,"value":[["w",1,5]]}
+{"process":1,"value":[["r",1,5]]}
+{"process":1,"value":[["r",1,null]]}"#;
+    let recording = recording(text).unwrap();
+    assert!(recording.notes[0].contains("no times"), "{:?}", recording.notes);
+    let Content::Transactions(history, _) = &recording.content else { panic!("{text}") };
+    assert_eq!(history.len(), 3);
+    assert!(!transactions::check(history, Level::Causal).holds());
 }
 
 /// Each invocation is written together with its return.
