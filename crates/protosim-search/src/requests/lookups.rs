@@ -65,8 +65,8 @@ impl Lookups {
             Lookup { condition, key }
         };
         let mut lookups = Self { all: conditions.map(lookup).collect(), inputs: Vec::new() };
-        lookups.find_inputs(Part::Target, request.target.as_bytes(), request.path().len());
-        lookups.find_inputs(Part::Body, &request.body, 0);
+        lookups.find_inputs(request, Part::Target);
+        lookups.find_inputs(request, Part::Body);
         lookups
     }
 
@@ -102,13 +102,21 @@ impl Lookups {
         self.all.iter().filter(move |lookup| lookup.condition.table == table)
     }
 
-    /// In a path, in JSON and in a form alike, the word before a value says what it is. The first
-    /// `path_length` bytes of the `text` are a path.
-    fn find_inputs(&mut self, part: Part, text: &[u8], path_length: usize) {
+    /// In a path, in JSON and in a form alike, the word before a value says what it is.
+    fn find_inputs(&mut self, request: &Request, part: Part) {
+        let text = if part == Part::Target { request.target.as_bytes() } else { &request.body };
+        let route = request.route();
         let mut name = String::new();
         for bytes in words(text) {
             let value = String::from_utf8_lossy(&text[bytes.clone()]).into_owned();
-            if let Some(key) = self.key_for(&name, &value, bytes.end <= path_length) {
+            let is_in_path = part == Part::Target && bytes.end <= request.path().len();
+            // Django looks up the names of its models, which also occur in routes and as fields.
+            let is_name = if is_in_path {
+                route.split('/').any(|segment| segment == value)
+            } else {
+                is_field_name(text, &bytes)
+            };
+            if let Some(key) = self.key_for(&name, &value, is_in_path).filter(|_| !is_name) {
                 self.inputs.push(Input { part, bytes, value, key });
             } else if value.parse::<i64>().is_err() {
                 name = value.to_lowercase();
@@ -174,6 +182,12 @@ pub(super) fn is_word_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte)
 }
 
+/// Whether a word names a field: of a query or a form, of JSON, or of a multipart form.
+fn is_field_name(text: &[u8], word: &Range<usize>) -> bool {
+    let after = &text[word.end..];
+    after.starts_with(b"=") || after.starts_with(b"\":") || text[..word.start].ends_with(b"name=\"")
+}
+
 fn words(text: &[u8]) -> Vec<Range<usize>> {
     let mut words = Vec::new();
     let mut start = 0;
@@ -220,6 +234,12 @@ mod tests {
         {
             assert!(super::is_table_of(table, stem), "{table}");
         }
+    }
+
+    #[test]
+    fn names_of_routes_and_fields_are_no_values() {
+        let statements = "SELECT 1 FROM types WHERE model = 'height'";
+        assert_eq!(inputs(r#"POST /height/?height=1 {"height": 2}"#, statements), "");
     }
 
     #[test]

@@ -331,7 +331,11 @@ impl RowComparer<'_> {
     /// A due date is data, even if the database spells it differently than the request.
     fn was_sent(&self, time: &str) -> bool {
         let seconds = time.get(.."2000-01-01T00:00:00".len()).unwrap_or(time).replace(' ', "T");
-        self.comparer.requests.contains(&seconds) && self.comparer.is_new(time)
+        // A client may echo a timestamp of the server from the same second.
+        let millis = time.get(.."2000-01-01T00:00:00.000".len()).filter(|text| text.contains('.'));
+        let is_precise = self.comparer.requests.contains(&format!("{seconds}."));
+        let sent = millis.filter(|_| is_precise).map_or(seconds, |text| text.replace(' ', "T"));
+        self.comparer.requests.contains(&sent) && self.comparer.is_new(time)
     }
 
     /// The table whose IDs a column holds, if the schema or the column's name tells.

@@ -17,7 +17,8 @@ fn are_alike(column: &str, one: impl Into<Value>, other: impl Into<Value>) -> bo
     let before = state(std::slice::from_ref(&old));
     let found = state(&[old.clone(), json!({"id": 2, column: one.into()})]);
     let expected = state(&[old, json!({"id": 3, column: other.into()})]);
-    let request = r#"{"due": "2031-05-01T10:00:00Z"}"#.to_owned();
+    let request =
+        r#"{"due": "2031-05-01T10:00:00Z", "seen": "2024-01-01T00:00:07.100Z"}"#.to_owned();
     Comparer::new(&before, request, 1_704_067_200).difference(&found, &expected).is_empty()
 }
 
@@ -25,6 +26,7 @@ fn are_alike(column: &str, one: impl Into<Value>, other: impl Into<Value>) -> bo
 fn times_new_ids_and_fresh_tokens_are_noise() {
     assert!(are_alike("at", "2024-01-01 00:00:01.5+00", "2024-01-01 00:00:02+00"));
     assert!(are_alike("at", 1_704_067_201_000_u64, 1_704_067_202_345_u64));
+    assert!(are_alike("at", "2024-01-01 00:00:07.250+00", "2024-01-01 00:00:07.300+00"));
     assert!(are_alike("parent_id", 2, 3));
     assert!(are_alike("nodeid", 2, 3) && are_alike("_jobid", "2", "3"));
     assert!(are_alike("hash", "$2b$12$XBt/57Ucb.T7LUK", "$2b$12$t.OegH2NxiT7.jp"));
