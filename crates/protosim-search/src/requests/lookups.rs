@@ -185,7 +185,9 @@ pub(super) fn is_word_byte(byte: u8) -> bool {
 /// Whether a word names a field: of a query or a form, of JSON, or of a multipart form.
 fn is_field_name(text: &[u8], word: &Range<usize>) -> bool {
     let after = &text[word.end..];
-    after.starts_with(b"=") || after.starts_with(b"\":") || text[..word.start].ends_with(b"name=\"")
+    after.starts_with(b"=")
+        || after.starts_with(b"\":")
+        || text[..word.start].ends_with(b"; name=\"")
 }
 
 fn words(text: &[u8]) -> Vec<Range<usize>> {

@@ -127,12 +127,16 @@ impl Anomaly {
         // Two rival edits may add equal rows to a history, but that is not what is wrong.
         let is_edit = |target: &Target| matches!(target.request.method.as_str(), "PUT" | "PATCH");
         let are_rival_edits = only_one_may_succeed && trial.log.targets.iter().all(is_edit);
+        // The headline describes the first row.
+        let leads_with_count = difference.0.first().is_some_and(is_count);
         if !all_succeed(trial) {
             PARTIAL_WRITE
-        } else if difference.has_duplicate() && !are_rival_edits {
+        } else if difference.has_duplicate() && !are_rival_edits && !leads_with_count {
             DUPLICATE
         } else if difference.is_empty() || only_one_may_succeed {
             CHECK_THEN_ACT
+        } else if leads_with_count && difference.has_duplicate() {
+            WRONG_COUNT
         } else if kinds().any(|kind| matches!(kind, MismatchKind::Extra { .. })) {
             if saves_deleted_row(trial) { RESURRECTION } else { WRITE_SKEW }
         } else if kinds().any(|kind| matches!(kind, MismatchKind::Missing)) {
