@@ -326,7 +326,7 @@ def first_report(build, example):
     text, reported = "", None
     for line in process.stdout:
         text += line
-        if reported is None and re.search("Shrunk from|nothing shorter than", line):
+        if reported is None and re.search("Shrunk from|nothing shorter than|failing run th", line):
             reported = cpu_now(process) - before
     process.wait()
     if reported is None:
@@ -335,7 +335,7 @@ def first_report(build, example):
     # The report's own count includes the final requests, which are not up to the shrinker.
     listed = sum("request" in step["do"] for step in shrunk["steps"])
     jobs = listed + shrunk.get("workload", {}).get("requests", 0)
-    faults = re.search(r"(?:Shrunk from .* to|nothing shorter than) (?:.* events, )?(\d+) fault", text)[1]
+    faults = re.search(r"(?:Shrunk from .* to|nothing shorter than|failing run th.*:) (?:.* events, )?(\d+) fault", text)[1]
     return reported, cpu_so_far() - before, f"{shrunk['shrunk_from']}: {faults}, {jobs}"
 
 

@@ -225,9 +225,11 @@ def read_help(protosim, words):
     about, rest = output(protosim, *words, "--help").split("\nUsage: ")
     usage, *parts = re.split(r"^(\w.*):\n", rest, flags=re.M)
     sections = dict(zip(parts[::2], parts[1::2]))
-    subcommands = list(help_entries(sections.pop("Commands", "")))
-    options = [entry for section in sections.values() for entry in help_entries(section)
-               if "--help" not in entry[0]]
+    sections.pop("Examples", None)
+    # The top level has several groups of commands, so the headings do not tell.
+    entries = [entry for section in sections.values() for entry in help_entries(section)]
+    subcommands = [entry for entry in entries if entry[0][0].isalpha()]
+    options = [entry for entry in entries if entry not in subcommands and "--help" not in entry[0]]
     yield Help(" ".join(["protosim", *words]), about.strip(), usage.strip(), options, subcommands)
     for name, _ in subcommands:
         yield from read_help(protosim, [*words, name])

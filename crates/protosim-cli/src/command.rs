@@ -26,7 +26,7 @@ use protosim_workloads::maelstrom::{Invocation, Maelstrom};
 use crate::docker::{self, DockerArgs};
 use crate::doctor::{DoctorArgs, DoctorRecord};
 use crate::init::InitArgs;
-use crate::{check, crash, doctor, init};
+use crate::{check, crash, doctor, init, overview};
 
 const MAELSTROM: &str = "maelstrom";
 
@@ -90,10 +90,11 @@ fn shared_command(subcommand: Subcommand) -> Command {
 fn protosim_commands() -> Command {
     let shared = root().subcommands(Subcommand::ALL.map(shared_command));
     let all = OwnCommand::augment_subcommands(shared);
-    all.mut_subcommands(|command| match common_options(command.get_name()) {
+    let all = all.mut_subcommands(|command| match common_options(command.get_name()) {
         Some(common) => cli::shorten_help(command, common),
         None => command,
-    })
+    });
+    overview::group_commands(all)
 }
 
 /// The options that `-h` lists for a command. `None` if it has only a few.

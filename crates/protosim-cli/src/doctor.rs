@@ -180,7 +180,8 @@ impl DoctorRecord {
         }
         if let Some(seed) = self.failed_seeds.first() {
             text += &format!(
-                "\nA run with faults, which was to measure their cost, has failed. See: protosim run --seed {seed}\n"
+                "\nThe test works, and one of the runs that timed its faults has already found a failure.\n\
+                 For the report, run: protosim run --seed {seed}\n"
             );
         } else if self.problem.is_none() {
             text += "\nNext, search for a failure: protosim sweep --duration 1m\n";

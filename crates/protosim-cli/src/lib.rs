@@ -19,6 +19,7 @@
 //! | `init` | `protosim init`, which writes a first configuration |
 //! | `doctor` | `protosim doctor`, which checks a configuration |
 //! | `docker` | `protosim replay --docker` |
+//! | `overview` | `protosim --help` |
 //! | `check`, `prune` | two commands that simulate nothing |
 
 mod check;
@@ -28,6 +29,7 @@ mod debug_log;
 mod docker;
 mod doctor;
 mod init;
+mod overview;
 mod prune;
 
 pub use self::command::main;

@@ -96,7 +96,7 @@ impl Group {
 #[must_use]
 pub fn root() -> Command {
     cli::root("protosim")
-        .about("Runs a cluster of unmodified Linux programs under faults, reproducibly.")
+        .about("Finds race conditions and crash bugs in unmodified Linux programs, and replays them exactly.")
 }
 
 /// A subcommand of the harness, with the options for a cluster from `source`. `extend` adds the
@@ -307,8 +307,8 @@ pub(crate) struct ExecutionArgs {
     /// The images that a sweep has built, for its second process.
     #[arg(long, hide = true, value_parser = parse_parameter)]
     pub(crate) pinned_image: Vec<(String, String)>,
-    /// The wall-clock timeout of a run, after which it ends without a verdict. A boot gets this
-    /// much again whenever a machine becomes ready.
+    /// The wall-clock timeout of a run, after which it ends without a verdict. During the boot,
+    /// the timeout starts again each time a machine becomes ready.
     #[arg(long, value_name = "TIME", default_value_t = DEFAULT_RUN_LIMIT)]
     pub(crate) run_limit: Span,
 }

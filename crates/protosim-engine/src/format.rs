@@ -6,7 +6,7 @@ use crate::faults::{Fault, Selector};
 use crate::names::NodeNames;
 
 /// The place at which a stall delays a message instead of a thread.
-const SOCKET_MESSAGE: &str = "socket-message";
+pub const SOCKET_MESSAGE: &str = "socket-message";
 
 /// The canonical name of a node in a cluster with this many servers: `r0`, `c3`.
 #[must_use]
@@ -197,6 +197,29 @@ fn stall(fault: &Fault, affected: &str) -> String {
     )
 }
 
+/// Removes the name of the machine on which a test command runs, which means nothing to its user.
+///
+/// Only the first mention counts, because the rest of a sentence may quote the program.
+#[must_use]
+pub fn without_test_machine(text: &str) -> String {
+    const PHRASES: [(&str, &str); 9] = [
+        ("On c0, thread", "Thread"),
+        ("c0: thread", "thread"),
+        ("c0: goroutine", "goroutine"),
+        ("c0 runs", "the test process"),
+        (" on c0 ", " "),
+        (" on c0:", ":"),
+        (" on c0.", "."),
+        (" of {c0}", ""),
+        (" on {c0}", ""),
+    ];
+    let found =
+        PHRASES.iter().filter_map(|(phrase, plain)| Some((text.find(phrase)?, phrase, plain)));
+    found
+        .min()
+        .map_or_else(|| text.to_owned(), |(_, phrase, plain)| text.replacen(phrase, plain, 1))
+}
+
 /// A moment in seconds, to the microsecond.
 #[must_use]
 pub fn time(time: Time) -> String {
@@ -275,6 +298,12 @@ pub fn run(seed: crate::engine::Seed, is_branch: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_first_mention_of_the_test_machine_is_removed() {
+        let text = "An assertion on c0 does not hold: job lost on c0 too";
+        assert_eq!(without_test_machine(text), "An assertion does not hold: job lost on c0 too");
+    }
 
     #[test]
     fn formats_numbers_times_and_nodes() {

@@ -16,6 +16,7 @@ use crate::command;
 use crate::engine::process::Kinds;
 use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span};
 use crate::faults::Fault;
+use crate::format;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
 use crate::run::{
@@ -107,6 +108,16 @@ pub struct System {
 }
 
 impl System {
+    /// A finding's `message` in the words of the user. The machine of a test command needs no name.
+    #[must_use]
+    pub fn readable(&self, message: &Description, servers: u8) -> Description {
+        let mut message = self.interface.readable(message, servers);
+        if self.tested_command.is_some() {
+            message.edit_narration(|text| *text = format::without_test_machine(text));
+        }
+        message
+    }
+
     /// Clusters of `G` that run `service`.
     #[must_use]
     pub fn new<G: Search + ScenarioRules + Reporting>(service: G::Service) -> Self {

@@ -88,7 +88,7 @@ fn known_failure_hides_no_further_one(directory: &Path, both: &Value) {
         let (code, text) = run(directory, &(command.replace('*', &failure) + " --known known"));
         let verdict = text.lines().next().unwrap_or_default();
         assert!(code == 10 && verdict.contains("  one-digit  "), "{command}: {text}");
-        assert!(text.contains(" and 2 requests in "), "one request shows only `small`: {text}");
+        assert!(text.contains(" and 2 requests"), "one request shows only `small`: {text}");
     }
 
     fs::write(directory.join("known"), format!("{small} open\n{one_digit} open\n")).unwrap();

@@ -64,6 +64,7 @@ fn failure_report_has_verdict_evidence_and_commands() {
     let reproduce = NextStep::new("reproduce", system.by_file(path, None));
     let context = FailureContext {
         explanation: Explanation {
+            has_only_thread_faults: false,
             suspects: Vec::new(),
             title: String::new(),
             causes: vec![crash.clone(), cause(1_847, "r1 ← r2 PrepareOk v2 op118", &effects)],

@@ -60,7 +60,8 @@ impl Worker {
         };
         if worker.services.is_empty() {
             let manifests = MANIFESTS.map(|name| fs::read_to_string(name).unwrap_or_default());
-            worker.services = services_for(&manifests.join("\n"));
+            worker.services =
+                services_for(&format!("{}\n{}", worker.command, manifests.join("\n")));
         }
         Some(worker)
     }

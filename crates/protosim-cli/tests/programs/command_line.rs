@@ -21,8 +21,9 @@ fn help_pages() {
 fn short_help_of_each_command_fits_25_lines_of_100_columns() {
     let project = Project::empty("short-help");
     let overview = project.run("-h");
-    let listed = overview.text.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let commands = Vec::from_iter(listed.map_while(|line| line.split_whitespace().next()));
+    let listed = overview.text.lines().take_while(|line| *line != "Options:");
+    let entries = listed.filter_map(|line| line.strip_prefix("  "));
+    let commands = Vec::from_iter(entries.filter_map(|entry| entry.split_whitespace().next()));
     assert!(commands.contains(&"sweep"));
     for command in commands {
         let page = project.run(&format!("{command} -h")).text;

@@ -46,10 +46,10 @@ fn summary_separates_the_used_machine_from_the_unused_one() {
     let project = project("machines.unused.run = 'sleep inf'", &sender(2));
     let sweep = project.run("sweep --seeds 0..12 --jobs 1 --only-faults kill,disk,partition");
     let rows = [
-        ", but never hit by disk\n",
-        "db: hit by kill · never by disk\n",
-        "unused: never hit by disk, kill\n",
-        "db <-> clients: hit by partition\n",
+        ", but not tested with disk\n",
+        "db: tested with kill · not with disk\n",
+        "unused: not tested with disk, kill\n",
+        "db <-> clients: tested with partition\n",
     ];
     sweep.has(exit::OK, &rows).lacks("injected");
 }
@@ -80,7 +80,8 @@ fn slow_disk_hits_only_a_concurrent_sync() {
 #[test]
 fn search_of_schedules_needs_no_server() {
     let sweep = |suite| project("", suite).run(&format!("{SWEEP} --only-faults delay"));
-    sweep("ls & ls; wait").has(exit::OK, &["schedules      changed in", "clients: hit by delay"]);
+    sweep("ls & ls; wait")
+        .has(exit::OK, &["schedules      changed in", "clients: tested with delay"]);
     sweep("ls").has(exit::OK, &["schedules      only one"]);
 }
 

@@ -37,9 +37,9 @@ fn explore_obeys_the_option_and_the_file() {
     let project = Project::new("cache", CACHE);
     let explore = "explore --seeds 0..1 --max-failures 1 --jobs 1";
     project.run(explore).has(exit::SAFETY, &["power loss"]);
-    project.run(&format!("{explore} --only-faults kill")).has(exit::OK, &["m: hit by kill\n"]);
+    project.run(&format!("{explore} --only-faults kill")).has(exit::OK, &["m: tested with kill\n"]);
     project.append_config("faults.kinds = ['kill']");
-    project.run(explore).has(exit::OK, &["m: hit by kill\n"]);
+    project.run(explore).has(exit::OK, &["m: tested with kill\n"]);
 }
 
 #[test]

@@ -171,7 +171,7 @@ fn shrink_limit_ends_the_trials_of_the_shrinker_and_of_the_explanation() {
         .write("kill.json", format!(r#"{{"format": 1, "duration": "600s", "steps": [{kill}]}}"#));
     project
         .run("shrink kill.json --jobs 1 --shrink-limit 300ms")
-        .has(exit::CRASH, &["What led here", "A shorter one may exist"])
+        .has(exit::CRASH, &["What led here", "before it found a smaller"])
         .lacks("passes without");
 }
 

@@ -258,6 +258,9 @@ impl Event {
             | Self::Aborted(text) => text.clone(),
             Self::Mark { name, is_reached: true } => format!("reaches {name}"),
             Self::Mark { name, is_reached: false } => format!("declares {name}"),
+            Self::Violated(violation) if violation.property == TEST => {
+                "reports a failed test".to_owned()
+            }
             Self::Violated(violation) => format!("violates {}", violation.property),
         }
     }

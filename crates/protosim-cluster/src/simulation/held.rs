@@ -118,8 +118,12 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
         if others.len() > MAX_OVERTAKERS {
             items.push(ListItem::new(format!("and {} more", others.len() - MAX_OVERTAKERS)));
         }
-        parts.push(Part::List { title: Some("It was overtaken by:".to_owned()), items });
+        if !items.is_empty() {
+            parts.push(Part::List { title: Some("It was overtaken by:".to_owned()), items });
+        }
     }
+    // A directed schedule may hold one thread at the same place several times.
+    parts.dedup();
     parts.extend(starvation(node, scenario).map(Part::prose));
     parts
 }

@@ -430,9 +430,12 @@ impl Conclusion<'_> {
         if !is_minimal && limit > Span::ZERO && !is_interrupted() {
             let run = format::run(failure.seed, failure.is_branch);
             let property = failure.finding.property;
-            print_diagnostic(&format!(
-                "{run} violates {property}: shrinking it for up to {limit}, or until Ctrl-C"
-            ));
+            let work =
+                match failure.finding.test.as_ref().filter(|_| system.tested_command.is_some()) {
+                    Some(test) => format!("looking for a simpler way to fail {test}"),
+                    None => format!("{run} violates {property}: shrinking it"),
+                };
+            print_diagnostic(&format!("{work} for up to {limit}, or until Ctrl-C"));
             let stopwatch = Stopwatch::start();
             let out = &failure_directory.join(SHRUNK);
             let shrinking = Shrinking { system, jobs: self.jobs, limit, runs_max: u64::MAX, out };

@@ -62,7 +62,9 @@ impl Shrinking<'_> {
             if progress.has_improved {
                 self.save(progress.best.clone(), scenario);
             }
-            if since_line.borrow_mut().lap(PROGRESS_INTERVAL) || progress.runs == 1 {
+            // A single test is usually done before a line about its progress would help.
+            let is_first = progress.runs == 1 && self.system.tested_command.is_none();
+            if since_line.borrow_mut().lap(PROGRESS_INTERVAL) || is_first {
                 print_diagnostic(&format!(
                     "shrinking for {}, {}: now at {} (from {}) and {}",
                     wall(stopwatch.ns()),

@@ -22,6 +22,8 @@ mod wording;
 
 use std::collections::BTreeSet;
 
+use protosim_engine::faults::Fault;
+use protosim_engine::format::{self, SOCKET_MESSAGE};
 use protosim_engine::run::{FindingKind, Outcome, Purpose};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
@@ -52,6 +54,9 @@ pub struct Explanation {
     pub passing: Option<Passing>,
     /// When the failure became inevitable. It costs hundreds of runs: see [`Decision::of`].
     pub decision: Option<Decision>,
+    /// Whether a test command has failed with no faults but delays of its threads. The message of
+    /// the failure describes those, so a terminal leaves out the events.
+    pub has_only_thread_faults: bool,
 }
 
 impl Explanation {
@@ -104,7 +109,10 @@ impl Explanation {
         let violation = Cause {
             at: finding.at,
             node: None,
-            what: format!("the `{}` check fails", finding.property),
+            what: match &finding.test {
+                Some(test) if system.tested_command.is_some() => format!("`{test}` fails"),
+                Some(_) | None => format!("the `{}` check fails", finding.property),
+            },
             tone: Tone::Alarm,
             effects: states,
         };
@@ -112,14 +120,27 @@ impl Explanation {
         let lost = lost_writes::causes(trials, scenario, outcome);
         let suspects =
             |programs| suspects::suspects(&trace, &subject, nearest.as_ref(), programs, lost);
-        Self {
+        let explanation = Self {
             title,
             suspects: outcome.programs.as_deref().map(suspects).unwrap_or_default(),
             causes: causes.collect(),
             violation: Some(violation),
             passing: nearest.map(|nearest| nearest.passing(&trace, subject.is_stuck)),
             decision: None,
+            has_only_thread_faults: false,
+        };
+        if system.tested_command.is_some() { explanation.for_test(scenario) } else { explanation }
+    }
+
+    /// Puts the explanation into the terms of a test command, whose user has set up no machine.
+    fn for_test(mut self, scenario: &Scenario) -> Self {
+        let mut faults = scenario.steps.iter().filter_map(|step| step.action.fault());
+        self.has_only_thread_faults = faults.all(only_delays_threads);
+        let passing = self.passing.iter_mut().map(|passing| &mut passing.without);
+        for cause in self.suspects.iter_mut().chain(&mut self.causes).chain(passing) {
+            cause.what = format::without_test_machine(&cause.what);
         }
+        self
     }
 
     /// Only the title, which takes no run.
@@ -135,4 +156,10 @@ impl Explanation {
     pub fn sentences(&self) -> Vec<String> {
         self.causes.iter().chain(&self.violation).map(Cause::sentence).collect()
     }
+}
+
+fn only_delays_threads(fault: &Fault) -> bool {
+    let is_late_message = |at: &Option<String>| at.as_deref() == Some(SOCKET_MESSAGE);
+    matches!(fault, Fault::Schedule { .. })
+        || matches!(fault, Fault::Stall { at, .. } if !is_late_message(at))
 }

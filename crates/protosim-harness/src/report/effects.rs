@@ -187,11 +187,11 @@ fn result(hits: &Hits, is_verbose: bool) -> String {
         }
     }
     if hit.is_empty() {
-        format!("never hit by {}", never.join(", "))
+        format!("not tested with {}", never.join(", "))
     } else if never.is_empty() {
-        format!("hit by {}", hit.join(", "))
+        format!("tested with {}", hit.join(", "))
     } else {
-        format!("hit by {} · never by {}", hit.join(", "), never.join(", "))
+        format!("tested with {} · not with {}", hit.join(", "), never.join(", "))
     }
 }
 

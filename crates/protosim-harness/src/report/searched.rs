@@ -180,7 +180,7 @@ impl Searched {
             text += ", apart from known failures";
         }
         if !self.never_hit.is_empty() {
-            text += &format!(", but never hit by {}", self.never_hit.join(", "));
+            text += &format!(", but not tested with {}", self.never_hit.join(", "));
         }
 
         let Reservations { not_varied, excused } = &self.reservations;

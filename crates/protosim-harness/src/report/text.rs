@@ -209,6 +209,11 @@ pub fn run(
         Verdict::Unknown(reason) => {
             format!("{}  {name}  no verdict: {reason}\n", palette.verdict(Tone::Warning, "UNKNOWN"))
         }
+        // The user of a test command did not choose the simulated time, and never sees an event.
+        Verdict::Fail(finding) if system.tested_command.is_some() => {
+            let subject = finding.test.as_deref().unwrap_or(finding.property);
+            format!("{}  {name}  {subject}\n", palette.verdict(Tone::Alarm, "FAIL"))
+        }
         Verdict::Fail(finding) => format!(
             "{}  {name}  {}  after {} of virtual time, {}\n",
             palette.verdict(Tone::Alarm, "FAIL"),
@@ -218,13 +223,20 @@ pub fn run(
         ),
     };
 
-    let suspects: Vec<String> =
-        context.explanation.suspects.iter().flat_map(|cause| cause_lines(cause, palette)).collect();
-    if !suspects.is_empty() {
-        text += &paragraph(&format!("Likely cause\n{}", suspects.join("\n")));
+    if context.explanation.has_only_thread_faults {
+        text += &paragraph(&findings(system, outcome));
+        if context.explanation.passing.is_some() {
+            text += &paragraph("The test passes with another thread schedule.");
+        }
+    } else {
+        let suspects = context.explanation.suspects.iter();
+        let suspects = Vec::from_iter(suspects.flat_map(|cause| cause_lines(cause, palette)));
+        if !suspects.is_empty() {
+            text += &paragraph(&format!("Likely cause\n{}", suspects.join("\n")));
+        }
+        text += &paragraph(&findings(system, outcome));
+        text += &paragraph(&explanation(&context.explanation, palette).join("\n"));
     }
-    text += &paragraph(&findings(system, outcome));
-    text += &paragraph(&explanation(&context.explanation, palette).join("\n"));
     text += &format!("\n{}", not_simulated(outcome));
     for NextStep { label, command, advice } in context.next_steps.iter().take(NEXT_STEPS_SHOWN) {
         text += &row(label, advice.as_ref().unwrap_or(command));
@@ -575,8 +587,8 @@ fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     }
     if context.lacks_cross_check && summary.passed > 0 {
         let is_later = context.additions.searched.is_some() || summary.effects.experiments.runs > 0;
-        let need = if is_later { "a longer search" } else { "16 seeds" };
-        line("determinism", format!("not checked in a second process, which takes {need}"));
+        let search = if is_later { "a longer search" } else { "a sweep of 16 seeds or more" };
+        line("replay", format!("{search} would also check that its runs repeat exactly"));
     }
     if let Some(reason) = &context.host_change {
         line("stopped", format!("{reason}: {HOST_CHANGED_HINT}"));

@@ -149,8 +149,15 @@ impl<'a> Report<'a> {
         let wall = wall(wall_ns);
         let runs = counted(*runs, "run");
         let more = if *end == End::Shortest { "" } else { ". A shorter one may exist" };
-        let mut note = if !size.is_smaller_than(size_before) {
-            format!("  Found nothing shorter than {size} in {wall}, {runs}{more}\n")
+        let is_unchanged = !size.is_smaller_than(size_before);
+        let mut note = if system.tested_command.is_some() && *end == End::Shortest {
+            String::new()
+        } else if is_unchanged && *end == End::Shortest {
+            format!("  This is already the smallest failing run that we could find: {size}\n")
+        } else if is_unchanged {
+            format!(
+                "  Shrinking stopped before it found a smaller failing run than this one: {size}\n"
+            )
         } else if size.events > size_before.events {
             // A run with fewer faults often gets further, so its events would read as a loss.
             let [before, after] = [size_before, size].map(|size| size.inputs());

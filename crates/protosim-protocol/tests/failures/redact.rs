@@ -8,7 +8,7 @@ pub(crate) fn redact(report: &str) -> String {
 
 fn redact_line(line: &str) -> String {
     let mut line = line.to_owned();
-    if line.contains("Shrunk from") || line.contains("Found nothing shorter") {
+    if line.contains("Shrunk from") {
         replace_between(&mut line, " in ", ", ", "[TIME]");
     }
     replace_between(&mut line, "SCENARIO=", " cargo test", "[PATH]");

@@ -177,6 +177,8 @@ pub(crate) fn error_line(finding: &Finding) -> String {
     if line.is_none() && finding.property == TEST {
         line = output(finding).find(|line| reason::is_of_network(line));
     }
+    // A signature names the group of the machine that runs the tests.
+    let words = &words.replacen(" on client ", " ", 1);
     abridged(line.unwrap_or(words).trim_start_matches("E ").trim_start(), ERROR_CHARS)
 }
 

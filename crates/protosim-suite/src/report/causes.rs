@@ -22,7 +22,7 @@ pub(super) fn note(cause: &Cause) -> String {
     if let Some(command) = &cause.native_command {
         text += &row("natively", command);
     }
-    text
+    text + &row("remedy", cause.class.remedy())
 }
 
 /// In how many runs each thing was varied, and whether the order of the tests was not.

@@ -50,7 +50,7 @@ struct JobsTable {
     /// exits. `[machines.worker]` can change that.
     worker: Option<Text>,
     /// Submits a job: a function such as `app.py:submit` or `app.js:submit`, which gets the ID and
-    /// returns if the job was accepted, or a command with `{id}`, which then exits with 0.
+    /// raises an error unless the job was accepted, or a command with `{id}`, which exits with 0 if it was.
     submit: Text,
     /// A command that prints the ID of each finished job, once for each time that it was done. Without
     /// it, a job is done when a server prints a line that ends with `done ID`.

@@ -24,7 +24,7 @@ impl Supervisor {
         let mut error = String::new();
         let mut details = Vec::new();
         for task in self.tasks.values().filter(|task| task.purpose != Purpose::Probe) {
-            details.push(Part::prose(format!("{} on {name} runs.", task.program.name)));
+            details.push(Part::prose(format!("{} on {name} is still running.", task.program.name)));
             details.push(Part::log(task.tail.excerpt()));
         }
         if let Some((task, exit)) = &self.last_exit {

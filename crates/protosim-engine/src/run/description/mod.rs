@@ -59,6 +59,21 @@ impl Description {
         self.parts.iter_mut().flat_map(Part::strings_mut).for_each(edit);
     }
 
+    /// Edits the sentences and titles that the simulator has written, but no output, data or source code.
+    pub fn edit_narration(&mut self, mut edit: impl FnMut(&mut String)) {
+        edit(&mut self.headline);
+        for part in &mut self.parts {
+            if let Part::Prose { text } | Part::Stack { title: text, .. } = part {
+                edit(text);
+            } else if let Part::List { title, items } = part {
+                title
+                    .iter_mut()
+                    .chain(items.iter_mut().map(|item| &mut item.text))
+                    .for_each(&mut edit);
+            }
+        }
+    }
+
     /// The operations of clients that it lists.
     pub fn operations(&self) -> impl Iterator<Item = &TimedOperation> {
         self.parts.iter().flat_map(|part| {
