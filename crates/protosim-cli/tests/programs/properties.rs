@@ -97,7 +97,12 @@ fn logs_assertions_checks_and_workloads_can_fail() {
             exit::SAFETY,
             "on c0 exits with code 1",
         ),
-        ("true", "[workload.suite]\ncommand = 'sleep 1000'", exit::NO_PROGRESS, "sleep on c0 is still running"),
+        (
+            "true",
+            "[workload.suite]\ncommand = 'sleep 1000'",
+            exit::NO_PROGRESS,
+            "sleep on c0 is still running",
+        ),
     ] {
         let project = server("properties", script, keys);
         project.run(CALM).has(code, &[expected]);

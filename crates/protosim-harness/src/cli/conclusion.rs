@@ -265,7 +265,11 @@ impl Conclusion<'_> {
             self.announce(failure);
         }
         let is_left_to_merge = self.is_slice && self.args.shrink_limit.is_none();
-        let limit = if is_left_to_merge { Span::ZERO } else { budget.shrink_limit(due as u64) };
+        let limit = if is_left_to_merge {
+            Span::ZERO
+        } else {
+            budget.shrink_limit(due as u64, system.has_costly_runs())
+        };
         let report = || self.report_with_limit(failure, limit, note, record);
         deadline::enforce(&system.cancellation, Runs::All, is_over, report)
     }

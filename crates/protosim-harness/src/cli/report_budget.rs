@@ -40,11 +40,11 @@ impl ReportBudget {
     }
 
     /// The time for shrinking the next of this many failures. The rest of its share is for the runs
-    /// that write its report.
-    pub(super) fn shrink_limit(&self, failures: u64) -> Span {
+    /// that write its report. If runs are cheap, one second achieves so much that each failure gets it.
+    pub(super) fn shrink_limit(&self, failures: u64, has_costly_runs: bool) -> Span {
         let left = Span::from_ns(self.length.as_ns().saturating_sub(self.stopwatch.ns()));
         let seconds = left.percent(80).as_ns() / failures.max(1) / 1_000_000_000;
-        if self.may_shrink && !left.is_zero() {
+        if self.may_shrink && !(left.is_zero() && has_costly_runs) {
             Span::from_secs(seconds.max(1))
         } else {
             Span::ZERO
@@ -61,11 +61,18 @@ mod tests {
         let seconds = |limit: Option<u64>, duration: Option<u64>| {
             let budget =
                 ReportBudget::start(limit.map(Span::from_secs), duration.map(Span::from_secs));
-            [budget.length, budget.shrink_limit(2)].map(|span| span.as_ns() / 1_000_000_000)
+            [budget.length, budget.shrink_limit(2, true)].map(|span| span.as_ns() / 1_000_000_000)
         };
         assert_eq!(seconds(None, Some(62)), [31, 12]);
         assert_eq!(seconds(None, Some(36_000))[0], 300);
         assert_eq!(seconds(Some(1), Some(60)), [1, 1]);
         assert_eq!(seconds(Some(0), Some(60)), [3, 0]);
+    }
+
+    #[test]
+    fn cheap_failure_is_shrunk_even_when_the_time_is_over() {
+        let budget = ReportBudget { length: Span::ZERO, ..ReportBudget::start(None, None) };
+        assert_eq!(budget.shrink_limit(1, true), Span::ZERO);
+        assert_eq!(budget.shrink_limit(1, false), Span::from_secs(1));
     }
 }
