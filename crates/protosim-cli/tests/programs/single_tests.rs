@@ -77,7 +77,7 @@ fn each_test_gets_its_own_verdict() {
 #[test]
 fn tests_that_hang_in_one_place_have_a_line_and_a_report_each() {
     let project = project();
-    search(&project, "--seeds 0..14", "blocks blocks_too").has(
+    search(&project, "--seeds 0..40", "blocks blocks_too").has(
         exit::NO_PROGRESS,
         &["hang           blocks hangs", "hang           blocks_too hangs"],
     );
