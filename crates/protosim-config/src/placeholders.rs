@@ -45,7 +45,9 @@ pub fn escape(text: &str) -> String {
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('{') {
         escaped += before;
-        if let Some((word, tail)) = word(after).filter(|_| !before.ends_with('$')) {
+        if !before.ends_with('$')
+            && let Some((word, tail)) = word(after)
+        {
             escaped += &format!("{{{{{word}}}}}");
             rest = tail;
         } else {

@@ -91,7 +91,9 @@ impl Worker {
                 // The worker's variables use the name of the service as its host.
                 worker.services.push(known.to_url().replacen("localhost", &name, 1));
                 hosts.push(name);
-            } else if let Some(words) = service.command.filter(|_| name.contains("worker")) {
+            } else if name.contains("worker")
+                && let Some(words) = service.command
+            {
                 worker.command = join(&words);
                 worker.environment = variables;
             }
@@ -119,8 +121,11 @@ impl Worker {
         let (stub, contents) =
             if Path::new("package.json").exists() { NODE_STUB } else { PYTHON_STUB };
         let existing = existing_function();
-        let new_files = [Some(CONFIG_FILE), Some(stub).filter(|_| existing.is_none())];
-        if let Some(name) = new_files.into_iter().flatten().find(|name| Path::new(name).exists()) {
+        let mut new_files = vec![CONFIG_FILE];
+        if existing.is_none() {
+            new_files.push(stub);
+        }
+        if let Some(name) = new_files.into_iter().find(|name| Path::new(name).exists()) {
             let hint = "edit it, or remove it and repeat this command to start over";
             return Err(CliError::usage(format!("{name} exists")).hint(hint));
         }

@@ -240,7 +240,9 @@ impl Conclusion<'_> {
         let mut due = entries.iter().flat_map(|entry| entry.unreported).take(room).count();
         let mut records = Vec::new();
         for mut entry in entries {
-            if let Some(failure) = entry.unreported.filter(|_| due > 0) {
+            if due > 0
+                && let Some(failure) = entry.unreported
+            {
                 let text = self.report_in_turn(failure, due, "", &mut entry.record);
                 self.args.output.print_text(&format!("{text}\n"))?;
                 due -= 1;
@@ -434,11 +436,12 @@ impl Conclusion<'_> {
         if !is_minimal && limit > Span::ZERO && !is_interrupted() {
             let run = format::run(failure.seed, failure.is_branch);
             let property = failure.finding.property;
-            let work =
-                match failure.finding.test.as_ref().filter(|_| system.tested_command.is_some()) {
-                    Some(test) => format!("looking for a simpler way to fail {test}"),
-                    None => format!("{run} violates {property}: shrinking it"),
-                };
+            let work = match &failure.finding.test {
+                Some(test) if system.tested_command.is_some() => {
+                    format!("looking for a simpler way to fail {test}")
+                }
+                Some(_) | None => format!("{run} violates {property}: shrinking it"),
+            };
             print_diagnostic(&format!("{work} for up to {limit}, or until Ctrl-C"));
             let stopwatch = Stopwatch::start();
             let out = &failure_directory.join(SHRUNK);

@@ -116,7 +116,7 @@ impl Lookups {
             } else {
                 is_field_name(text, &bytes)
             };
-            if let Some(key) = self.key_for(&name, &value, is_in_path).filter(|_| !is_name) {
+            if !is_name && let Some(key) = self.key_for(&name, &value, is_in_path) {
                 self.inputs.push(Input { part, bytes, value, key });
             } else if value.parse::<i64>().is_err() {
                 name = value.to_lowercase();
@@ -137,7 +137,7 @@ impl Lookups {
             || value.len() >= DISTINCTIVE_LENGTH
             || ["id", "ids", "pk"].iter().any(|suffix| name.ends_with(suffix));
         // The first statements of a request look up its user.
-        let guess = matching.clone().next_back().filter(|_| is_id);
+        let guess = if is_id { matching.clone().next_back() } else { None };
         matching.clone().find(is_named).or(guess).map(|lookup| lookup.key.clone())
     }
 }

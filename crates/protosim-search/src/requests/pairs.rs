@@ -227,7 +227,7 @@ fn within_tests<'a>(writers: &'a [Candidate<'a>], is_in_process: bool) -> Vec<Pa
             });
             add(pair);
             // The state before the later request has the objects of both.
-            if let Some(backwards) = Pair::by_data([second, first]).filter(|_| is_in_process) {
+            if is_in_process && let Some(backwards) = Pair::by_data([second, first]) {
                 add(backwards);
             }
         }

@@ -28,7 +28,9 @@ pub(crate) fn conditions(tokens: &[Token<'_>], dialect: Dialect) -> Vec<Conditio
         } else if token.is_name() && !values.is_empty() {
             let alias = |name: &Token<'_>| aliases.get(&name.unquoted()).copied();
             let table = qualifier.map_or(current, |name| table_named(name).or_else(|| alias(name)));
-            if let Some(table) = table.filter(|_| !is_assigning || is_reference(token)) {
+            if let Some(table) = table
+                && (!is_assigning || is_reference(token))
+            {
                 found.extend(values.into_iter().map(|value| condition(table, token, value)));
             }
         } else if let Some(table) = table_named(token)

@@ -334,7 +334,10 @@ impl RowComparer<'_> {
         // A client may echo a timestamp of the server from the same second.
         let millis = time.get(.."2000-01-01T00:00:00.000".len()).filter(|text| text.contains('.'));
         let is_precise = self.comparer.requests.contains(&format!("{seconds}."));
-        let sent = millis.filter(|_| is_precise).map_or(seconds, |text| text.replace(' ', "T"));
+        let sent = match millis {
+            Some(text) if is_precise => text.replace(' ', "T"),
+            Some(_) | None => seconds,
+        };
         self.comparer.requests.contains(&sent) && self.comparer.is_new(time)
     }
 
