@@ -50,7 +50,7 @@ mod platform {
     use protosim_engine::sut::ReplayOption;
     use protosim_engine::system::System;
     use protosim_harness::cli::{CliError, DIVERGED, stored_run};
-    use protosim_harness::report::text::INTERRUPTED;
+    use protosim_harness::report::sweep_context::INTERRUPTED;
     use protosim_harness::search::artefacts;
 
     /// Lets reports recommend the option, if it works for this cluster.

@@ -10,7 +10,8 @@ use protosim_harness::explain::decision::Decision;
 use protosim_harness::explain::{Cause, Explanation, Passing};
 use protosim_harness::report::color::{Palette, Tone};
 use protosim_harness::report::summary::{Regressions, Summary, Unmet};
-use protosim_harness::report::text::{self, FailureContext, NextStep, SweepContext};
+use protosim_harness::report::sweep_context::SweepContext;
+use protosim_harness::report::text::{self, FailureContext, NextStep};
 use protosim_harness::search::report::Launcher as _;
 
 use vsr_sim::cluster::service::AnyService;

@@ -13,7 +13,7 @@ use protosim_harness::cli::interrupt;
 use protosim_harness::report::json::FORMAT;
 use protosim_harness::report::searched::{SearchVerdict, Searched};
 use protosim_harness::report::summary::Known;
-use protosim_harness::report::text::INTERRUPTED;
+use protosim_harness::report::sweep_context::INTERRUPTED;
 use schemars::JsonSchema;
 use serde::Serialize;
 

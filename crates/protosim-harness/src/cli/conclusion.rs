@@ -25,7 +25,8 @@ use crate::report::groups::{self, Group};
 use crate::report::html;
 use crate::report::json::{FindingRecord, MessageRecord, SweepRecord};
 use crate::report::summary::{Failure, Known, Summary, Unmet};
-use crate::report::text::{self, SweepContext};
+use crate::report::sweep_context::SweepContext;
+use crate::report::text;
 use crate::scenario::file;
 use crate::search::artefacts::{
     self, FAILURES, PROGRAM, README, REPORT, SCENARIO, SHRUNK, SUMMARY,

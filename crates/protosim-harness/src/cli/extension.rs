@@ -10,7 +10,7 @@ use super::conclusion::Conclusion;
 use super::{CliError, junit};
 use crate::report::json::FindingRecord;
 use crate::report::summary::{Known, Summary};
-use crate::report::text::SweepContext;
+use crate::report::sweep_context::SweepContext;
 use crate::search::shards::Shard;
 
 /// The results of a sweep that the harness does not understand. The defaults add nothing.

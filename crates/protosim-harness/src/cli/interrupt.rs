@@ -10,7 +10,7 @@ use protosim_engine::engine::Span;
 use protosim_engine::run::{Cancellation, Runs};
 
 use super::{CliError, print_diagnostic};
-use crate::report::text::INTERRUPTED;
+use crate::report::sweep_context::INTERRUPTED;
 use crate::search::clock::Stopwatch;
 
 /// The time that is left for the runs of a report.

@@ -14,7 +14,8 @@ use quick_xml::events::{BytesDecl, BytesText, Event};
 
 use crate::report::json::FindingRecord;
 use crate::report::summary::Summary;
-use crate::report::text::{SweepContext, effort};
+use crate::report::sweep_context::SweepContext;
+use crate::report::text::effort;
 
 /// A test and its result.
 #[derive(Debug)]

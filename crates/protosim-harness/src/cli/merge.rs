@@ -17,7 +17,7 @@ use super::extension::{self, Extension};
 use super::options::CorpusArgs;
 use super::report_budget::ReportBudget;
 use super::{CliError, accounting, interrupt, print_diagnostic};
-use crate::report::text::SweepContext;
+use crate::report::sweep_context::SweepContext;
 use crate::search::artefacts::{self, README, SCENARIO};
 use crate::search::guided::store;
 use crate::search::parallel::cores;

@@ -34,7 +34,7 @@ use super::{CliError, accounting, deadline, print_diagnostic};
 use crate::explain::Explanation;
 use crate::report::json::FindingRecord;
 use crate::report::summary::{Failure, Summary};
-use crate::report::text::SweepContext;
+use crate::report::sweep_context::SweepContext;
 use crate::search::artefacts::{self, FAILURES, SHRUNK};
 use crate::search::clock::Stopwatch;
 use crate::search::guided::Growth;

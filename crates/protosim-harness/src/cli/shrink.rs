@@ -21,7 +21,7 @@ use super::{ADVANCED, CliError, Jobs, Output, find_scenario, print_diagnostic};
 use crate::explain::decision;
 use crate::report::color::Palette;
 use crate::report::json::{Explained, FORMAT, MessageRecord};
-use crate::report::text::INTERRUPTED;
+use crate::report::sweep_context::INTERRUPTED;
 use crate::search::artefacts::{SCENARIO, SHRUNK, stored_signature};
 use crate::search::clock::Stopwatch;
 use crate::search::report::Report;

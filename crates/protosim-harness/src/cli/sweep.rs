@@ -28,7 +28,8 @@ use super::{
 use crate::report::color::Palette;
 use crate::report::json::{FailureRecord, SweepRecord};
 use crate::report::summary::Summary;
-use crate::report::text::{self, SweepContext};
+use crate::report::sweep_context::SweepContext;
+use crate::report::text;
 use crate::search::clock::Stopwatch;
 use crate::search::regressions;
 use crate::search::settings::Settings;

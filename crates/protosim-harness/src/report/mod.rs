@@ -3,7 +3,7 @@
 //! The result of a run, or the [`summary`] of a sweep, is rendered as [`text`] for a terminal, as
 //! [`json`] for tools, or as an [`html`] page. [`grid`], [`transcript`], [`moment`] and [`event_at`]
 //! listen to a replay, and show what happens in it. [`sentences`] describes a scenario, and
-//! [`searched`] says how far a search has got.
+//! [`searched`] says how far a search has got. [`sweep_context`] decides the verdict of a sweep.
 
 pub mod additions;
 pub mod color;
@@ -19,5 +19,6 @@ mod profile;
 pub mod searched;
 pub mod sentences;
 pub mod summary;
+pub mod sweep_context;
 pub mod text;
 pub mod transcript;

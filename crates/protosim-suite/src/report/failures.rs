@@ -5,7 +5,7 @@ use protosim_engine::engine::Span;
 use protosim_harness::cli::{CliError, Conclusion, DEFAULT_SHRINK_LIMIT, REPORTS_MAX};
 use protosim_harness::report::json::FindingRecord;
 use protosim_harness::report::summary::Summary;
-use protosim_harness::report::text::SweepContext;
+use protosim_harness::report::sweep_context::SweepContext;
 use protosim_harness::search::clock::Stopwatch;
 
 use super::shown::Shown;

@@ -28,7 +28,8 @@ use protosim_harness::report::additions::{Cell, Table};
 use protosim_harness::report::effects::{self, Row};
 use protosim_harness::report::json::FindingRecord;
 use protosim_harness::report::summary::{Known, Summary};
-use protosim_harness::report::text::{SweepContext, search_time};
+use protosim_harness::report::sweep_context::SweepContext;
+use protosim_harness::report::text::search_time;
 use serde::Deserialize as _;
 use serde_json::Value;
 

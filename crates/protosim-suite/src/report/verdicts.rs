@@ -10,7 +10,7 @@ use protosim_cluster::suite::TestCounts;
 use protosim_engine::format::{count, counted, signature, wall};
 use protosim_harness::report::effects::{self, Row};
 use protosim_harness::report::summary::Summary;
-use protosim_harness::report::text::SweepContext;
+use protosim_harness::report::sweep_context::SweepContext;
 
 use super::SuiteResults;
 use super::causes::CUT_SHORT;

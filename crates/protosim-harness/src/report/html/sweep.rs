@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use crate::report::additions::{Cell, Table};
 use crate::report::color::Palette;
 use crate::report::summary::{Failure, Regressions, Summary};
-use crate::report::text::{self, SweepContext};
+use crate::report::sweep_context::SweepContext;
+use crate::report::text;
 
 /// The page of a sweep. Its file belongs in the directory of the sweep.
 ///
