@@ -202,7 +202,12 @@ fn pruned_runs_have_the_same_outcome() {
         runner.prune_from(2_001, 0);
         let complete = runner.run(&scenario);
         runner.prune_from(2_000, 0);
-        let pruned = runner.run(&scenario);
+        let mut pruned = runner.run(&scenario);
+        // A failing run is repeated without pruning, and then lacks no check.
+        if pruned.verdict == Verdict::Pass {
+            let caveat = pruned.waived.pop().expect("a pruned run has a caveat");
+            assert!(caveat.starts_with("the rules of the specification"), "{caveat}");
+        }
         assert_eq!(format!("{pruned:?}"), format!("{complete:?}"));
         (pruned.verdict == Verdict::Pass, runner.repeated())
     };

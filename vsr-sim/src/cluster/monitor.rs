@@ -151,6 +151,12 @@ impl Monitor {
         }
     }
 
+    /// Whether the run is compared with the specification. A pruned run is not.
+    #[must_use]
+    pub const fn validates_trace(&self) -> bool {
+        self.validator.is_some()
+    }
+
     /// Records that the cluster begins with a backup, whose only member has this superblock.
     pub fn begin_restored(&mut self, first: &Superblock) {
         self.checkers.begin_restored(first);

@@ -103,7 +103,8 @@ impl Runner {
     ///
     /// `operations_kept` operations, and two laps of the log, stay before the oldest checkpoint on
     /// any disk. If pruned history is needed, or a property is violated, the run is repeated
-    /// without pruning. Trace validation needs the whole log, so a pruned run goes without it.
+    /// without pruning. Trace validation needs the whole log, so a pruned run goes without it,
+    /// and has a caveat that says so.
     pub const fn prune_from(&mut self, requests: u32, operations_kept: u64) {
         self.pruning = Pruning { requests, operations_kept };
     }
@@ -157,6 +158,10 @@ impl Runner {
         self.cost = run.cost;
         if run.monitor().was_unconfirmed() {
             run.driver.waive("that clients find their cluster: one had to be given its ID");
+        }
+        if !run.monitor().validates_trace() {
+            run.driver
+                .waive("the rules of the specification: the run was too long to keep its log");
         }
         let finished = run.driver.finish(verdict, &mut self.controls);
         self.world = Some(world);
