@@ -6,7 +6,7 @@
 
 use vsr_core::checksum::Checksum;
 use vsr_core::message::{Command, GetCheckpoint};
-use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};
+use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
 use vsr_core::quorum::ReplicaSet;
 
 use super::repeated_fetch::REPEATED_FETCH;
@@ -30,6 +30,38 @@ const SILENT_AFTER: u32 = 6;
 pub(in crate::checkers) struct SecondTransfer {
     /// The newest transfer of each replica.
     transfers: [Transfer; REPLICA_COUNT_MAX as usize],
+    /// The last prepares that each replica has received.
+    prepares: [RecentPrepares; REPLICA_COUNT_MAX as usize],
+}
+
+/// The arrival of a prepare.
+#[derive(Clone, Copy, Debug, Default)]
+struct Arrival {
+    op: OpNumber,
+    view: ViewNumber,
+    at: Time,
+}
+
+/// The last arrival for each of the latest operations.
+#[derive(Debug, Default)]
+struct RecentPrepares([Arrival; Self::SIZE]);
+
+impl RecentPrepares {
+    const SIZE: usize = 32;
+
+    fn add(&mut self, arrival: Arrival) {
+        self.0[Self::index(arrival.op)] = arrival;
+    }
+
+    /// Whether the prepare for `op` in `view` has arrived at `since` or later.
+    fn has_arrived(&self, op: OpNumber, view: ViewNumber, since: Time) -> bool {
+        let arrival = self.0[Self::index(op)];
+        arrival.op == op && arrival.view == view && arrival.at >= since
+    }
+
+    fn index(op: OpNumber) -> usize {
+        usize::try_from(op.get() % Self::SIZE as u64).expect("a small number")
+    }
 }
 
 /// A checkpoint of which a replica has requested pieces.
@@ -121,7 +153,7 @@ impl Checker for SecondTransfer {
         None
     }
 
-    fn message_delivered(&mut self, _: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
+    fn message_delivered(&mut self, facts: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
         let transfer = &mut self.transfers[delivered.to.index()];
         // A piece may answer a request from before a restart, and so be older than the transfer.
         if let Command::Checkpoint(piece) = &delivered.message.command
@@ -131,9 +163,18 @@ impl Checker for SecondTransfer {
             transfer.sources.insert(delivered.message.from);
         }
         if let Command::Prepare(prepare) = &delivered.message.command {
-            // A replica that has caught up gets the next entry without asking.
-            let is_next = prepare.entry.header().op == transfer.op.next();
-            transfer.has_log |= transfer.completed_at.is_some() && is_next;
+            let (op, next) = (prepare.entry.header().op, transfer.op.next());
+            let view = delivered.message.view;
+            let prepares = &mut self.prepares[delivered.to.index()];
+            prepares.add(Arrival { op, view, at: facts.now });
+            // A replica that has caught up gets the next entry without asking. That entry may have
+            // come early, and have waited until the replica had installed the log of the view.
+            let is_in_view = facts.superblock(delivered.to).log_view == view;
+            let booted_at = facts.replica(delivered.to).booted_at;
+            let follows_early_entry =
+                op > next && is_in_view && prepares.has_arrived(next, view, booted_at);
+            let has_caught_up = op == next || follows_early_entry;
+            transfer.has_log |= transfer.completed_at.is_some() && has_caught_up;
         }
         None
     }
@@ -214,8 +255,9 @@ impl Transfer {
 mod tests {
     use std::sync::Arc;
 
+    use vsr_core::checkpoint::Checkpoint;
     use vsr_core::checksum::Checksum;
-    use vsr_core::message::{CheckpointPiece, Command, GetCheckpoint, GetState};
+    use vsr_core::message::{CheckpointPiece, Command, GetCheckpoint, GetState, Prepare};
     use vsr_core::number::OpNumber;
 
     use super::GIVEN_UP_MAX;
@@ -224,7 +266,11 @@ mod tests {
 
     /// r2 has fetched a checkpoint from r0.
     fn fetched() -> TestCluster {
-        let (mut cluster, checkpoint) = TestCluster::at_checkpoint();
+        let (cluster, checkpoint) = TestCluster::at_checkpoint();
+        fetch(cluster, &checkpoint)
+    }
+
+    fn fetch(mut cluster: TestCluster, checkpoint: &Checkpoint) -> TestCluster {
         let (op, checksum) = (checkpoint.op(), checkpoint.checksum());
         let get = GetCheckpoint { op, checksum, part: 1, offset: 0 };
         cluster.address(2, 0, Command::GetCheckpoint(get));
@@ -237,7 +283,7 @@ mod tests {
             bytes: Box::new([0]),
         };
         cluster.address(0, 2, Command::Checkpoint(Arc::new(piece)));
-        cluster.store_checkpoint(2, &checkpoint);
+        cluster.store_checkpoint(2, checkpoint);
         cluster.checkers.restored(cluster.now, r(2), Some(2));
         cluster.wait(Span::from_ms(1));
         cluster
@@ -266,6 +312,29 @@ mod tests {
         cluster.address(2, 1, Command::GetState(GetState { op }));
         fetch_another(&mut cluster);
         assert_eq!(cluster.found(), None);
+    }
+
+    #[test]
+    fn accepts_second_transfer_if_the_next_entry_came_early_and_was_not_lost_in_a_restart() {
+        for (restarts, expected) in [(false, None), (true, Some("second-transfer"))] {
+            let (mut cluster, checkpoint) = TestCluster::at_checkpoint();
+            let prepare_next = |cluster: &mut TestCluster, number| {
+                let request = cluster.request(number, b"put");
+                let entry = cluster.next(0, &request);
+                let prepare = Prepare { entry, commit: checkpoint.op() };
+                cluster.deliver(0, 2, 0, Command::Prepare(prepare), cluster.now);
+                cluster.wait(Span::from_ms(1));
+            };
+            prepare_next(&mut cluster, 3);
+            if restarts {
+                cluster.restart(2);
+                cluster.wait(Span::from_ms(1));
+            }
+            let mut cluster = fetch(cluster, &checkpoint);
+            prepare_next(&mut cluster, 4);
+            fetch_another(&mut cluster);
+            assert_eq!(cluster.found(), expected, "restarts: {restarts}");
+        }
     }
 
     #[test]
