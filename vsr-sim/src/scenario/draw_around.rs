@@ -113,9 +113,10 @@ fn join(
         Workload { think_max: usual.think_max.max(pause), ..usual }
     };
     // A restored cluster begins with one member, whose disk has the only copy of everything.
+    // Neither such a cluster nor one with a foreign replica may distrust its disks.
     let is_restored = cluster.restored.is_some();
     let is_rollback = |fault: Option<&Fault>| matches!(fault, Some(Fault::RestoreDisk { .. }));
-    if is_restored {
+    if is_restored || cluster.foreign.is_some() {
         steps.retain(|step| !is_rollback(step.action.fault()));
     } else if steps.iter().any(|step| is_rollback(step.action.fault())) {
         cluster.distrust = Some(Distrust::All);
