@@ -10,10 +10,14 @@
 use std::sync::Arc;
 
 use protosim_engine::engine::process::{Context, Input};
-use protosim_engine::engine::{Boot, LocalTime, Mutation, NodeIndex};
+use protosim_engine::engine::{Boot, LocalTime, Mutation, NodeIndex, Span};
 
 use crate::node::{Config, Drawn, Event, Node, Packet};
 use crate::{Draw, Protocol, Request};
+
+/// The longest pause before a request after the faults have stopped. The servers then have a time
+/// limit for their answers, which a client must not use up.
+const LATE_PAUSE_MAX: Span = Span::from_ms(50);
 
 /// The assignment of a client: its operations from number `next` up to `until`.
 #[derive(Debug)]
@@ -24,6 +28,8 @@ pub struct Work<P: Protocol> {
     pub(crate) listed: Vec<Drawn<P>>,
     /// The number of the first listed operation.
     pub(crate) first_listed: u32,
+    /// Whether the faults have stopped.
+    pub(crate) is_late: bool,
 }
 
 impl<P: Protocol> Work<P> {
@@ -67,7 +73,7 @@ impl<P: Protocol> Client<P> {
         let index = node - config.servers;
         let id = (u64::from(boot.incarnation.number()) + 1) << 8 | u64::from(node);
         let server = index % config.servers;
-        let work = Work { next: 0, until: 0, listed: Vec::new(), first_listed: 0 };
+        let work = Work { next: 0, until: 0, listed: Vec::new(), first_listed: 0, is_late: false };
         Self {
             config,
             index,
@@ -160,7 +166,11 @@ impl<P: Protocol> Client<P> {
             return;
         }
         let draw = Draw::new(self.config.seed, self.index, self.work.next);
-        let pause = draw.pause(self.config.think_max);
+        let mut pause_max = self.config.think_max;
+        if self.work.is_late {
+            pause_max = pause_max.min(LATE_PAUSE_MAX);
+        }
+        let pause = draw.pause(pause_max);
         self.deadline = (self.work.next < self.work.until).then(|| now.plus(pause));
     }
 

@@ -189,6 +189,8 @@ fn check_progress<P: Protocol>(
     healing: &Healing,
 ) -> Result<(), Ended> {
     let has_workload = driver.scenario.workload.is_some();
+    // Each client must hear that the faults have stopped, even if its work stays the same.
+    driver.forget_sent_work();
     driver.assign_late(if has_workload { LATE_REQUESTS } else { 0 });
     let end = driver.world.now().plus(driver.world.blueprint().spec.rules().progress);
     loop {

@@ -326,7 +326,9 @@ impl<P: Protocol> Driven for Simple<P> {
     fn assign(world: &mut Watched<Self>, node: NodeIndex, work: Work<'_, Drawn<P>>) {
         let Work { next, until, first_listed, listed } = work;
 
-        world.command(node, client::Work { next, until, first_listed, listed: listed.to_vec() });
+        let is_late = world.monitor().healed.is_some();
+        let listed = listed.to_vec();
+        world.command(node, client::Work { next, until, first_listed, listed, is_late });
     }
 
     fn is_busy(node: &Node<P>) -> bool {

@@ -317,6 +317,13 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.progress.assignments[usize::from(client)].until = until;
     }
 
+    /// Makes the next [`Self::assign`] send each running client its assignment again.
+    pub fn forget_sent_work(&mut self) {
+        for assignment in &mut self.progress.assignments {
+            assignment.sent = None;
+        }
+    }
+
     /// Sends each running client its assignment, unless it has the current one.
     pub fn assign(&mut self) {
         for (client, node) in self.clients() {
