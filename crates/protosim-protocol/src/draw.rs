@@ -6,7 +6,7 @@
 //! The engine's `draw_swarm` picks the faults. This file tells it which nodes to target and which
 //! events to wait for.
 
-use protosim_engine::engine::{DiskRates, NodeIndex, Seed, Span};
+use protosim_engine::engine::{DiskRates, NodeIndex, Seed, Span, Stream};
 use protosim_engine::faults::{
     Fault, Selector, Step, SwarmConfig, TriggerTemplate, WorldEventName, draw as draw_swarm,
 };
@@ -24,6 +24,8 @@ const EQUAL_SERVERS: [(u32, &str); 1] = [(1, "replica")];
 /// The event that shows that a new leader has taken over.
 const HANDOVERS: [TriggerTemplate<'_>; 1] = [trigger(1, WorldEventName::Event, "Leads", 2)];
 const CLIENTS: [(u32, &str); 1] = [(1, "client")];
+/// Roughly how often a rare kind of message occurs in a small run.
+const RARE_OCCURRENCES: u32 = 6;
 
 /// Draws a run around a regression: its faults, under the load and a few faults of a drawn run.
 pub(crate) fn around<P: Protocol>(
@@ -54,6 +56,51 @@ pub(crate) fn around<P: Protocol>(
     Scenario { duration, steps, packet_faults: regression.packet_faults.clone(), ..drawn }
 }
 
+/// The size of a run.
+struct Size {
+    replicas: u8,
+    clients: u8,
+    /// The number of requests of all clients together.
+    requests: u32,
+    /// The longest pause of a client.
+    think_max: Span,
+    /// The longest time before the faults stop.
+    duration: Span,
+    /// The smallest and the largest number of fault patterns.
+    patterns: (u64, u64),
+}
+
+impl Size {
+    fn draw(stream: &mut Stream, timeout: Span) -> Self {
+        Self {
+            replicas: *stream.pick_weighted(&[(66, 3), (4, 4), (26, 5), (4, 7)]),
+            clients: u8::try_from(stream.within(2, 8)).expect("a small number"),
+            requests: u32::try_from(stream.within(30, 70)).expect("a small number"),
+            think_max: Span::from_us(stream.magnitude(100, 50_000)),
+            duration: timeout.times(stream.within(20, 60)),
+            patterns: (3, 40),
+        }
+    }
+
+    /// The size for a [small seed](Seed::SMALL).
+    fn draw_small(stream: &mut Stream, timeout: Span) -> Self {
+        let clients = stream.within(1, 4);
+        let requests = stream.magnitude(4, 32);
+        // A step may wait for up to six timeouts after another one, and must fit into the run.
+        let duration = timeout.times(stream.within(6, 16));
+        // With the longest pauses, the requests last for the whole run.
+        let even_pause = Span::from_ns(duration.as_ns() * clients / requests);
+        Self {
+            replicas: *stream.pick_weighted(&[(80, 3), (4, 4), (16, 5)]),
+            clients: u8::try_from(clients).expect("a small number"),
+            requests: u32::try_from(requests).expect("a small number"),
+            think_max: even_pause.percent(stream.magnitude(10, 200)),
+            duration,
+            patterns: (16, 63),
+        }
+    }
+}
+
 /// Draws the scenario of `seed`.
 pub(crate) fn scenario<P: Protocol>(
     seed: Seed,
@@ -61,14 +108,19 @@ pub(crate) fn scenario<P: Protocol>(
     spec: &Spec<P>,
 ) -> Scenario<Simple<P>> {
     let stream = &mut seed.stream("cluster");
-    let replicas = *stream.pick_weighted(&[(66, 3_u8), (4, 4), (26, 5), (4, 7)]);
-    let clients = u8::try_from(stream.within(2, 8)).expect("a small number");
-    let requests = u32::try_from(stream.within(30, 70)).expect("a small number");
-    let think_max = Span::from_us(stream.magnitude(100, 50_000));
-    let duration = P::TIMEOUT.times(stream.within(20, 60));
+    let size = if seed.is_small() {
+        Size::draw_small(stream, P::TIMEOUT)
+    } else {
+        Size::draw(stream, P::TIMEOUT)
+    };
+    let Size { replicas, clients, requests, think_max, duration, patterns } = size;
 
     let has_leader = P::IS_LEADER.is_some();
     let has_clients = overrides.clients != Some(0);
+    let mut triggers = triggers::<P>(if has_clients { requests } else { 0 }, replicas);
+    if seed.is_small() {
+        add_early_triggers(&mut triggers);
+    }
     let swarm = draw_swarm(
         seed,
         &SwarmConfig {
@@ -76,10 +128,10 @@ pub(crate) fn scenario<P: Protocol>(
             servers: if has_leader { &SERVERS } else { &EQUAL_SERVERS },
             clients: if has_clients { &CLIENTS } else { &[] },
             all_servers: "replicas",
-            patterns: (3, 40),
+            patterns,
             span: duration,
             timeout: P::TIMEOUT,
-            triggers: &triggers::<P>(if has_clients { requests } else { 0 }, replicas),
+            triggers: &triggers,
             handovers: if has_leader { &HANDOVERS } else { &[] },
             leader: if has_leader { LEADER } else { "replica" },
             new_leader: if has_leader { "Leads" } else { "" },
@@ -198,6 +250,17 @@ fn triggers<P: Protocol>(requests: u32, servers: u8) -> Vec<TriggerTemplate<'sta
         triggers.push(trigger(1, WorldEventName::Delivered, kind, messages));
     }
     triggers
+}
+
+/// Adds a copy of each trigger that waits for one of the first occurrences of its event.
+///
+/// A protocol does not say which of its messages are rare, such as votes. A fault that waits for a
+/// later occurrence of such a message never happens.
+fn add_early_triggers(triggers: &mut Vec<TriggerTemplate<'static>>) {
+    for index in 0..triggers.len() {
+        let times = triggers[index].times.min(RARE_OCCURRENCES);
+        triggers.push(TriggerTemplate { times, ..triggers[index] });
+    }
 }
 
 /// Replaces names such as `n3` by `r3` or `c0`.

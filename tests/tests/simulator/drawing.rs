@@ -3,6 +3,8 @@
 use protosim_engine::engine::{DiskRates, Kinds, Seed};
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::validate::DURATION_MAX;
+use protosim_harness::search::settings::Settings;
+use test_effort::quick_or_full;
 use vsr_sim::cluster::Node;
 use vsr_sim::cluster::budget::Budget;
 use vsr_sim::scenario::draw::{self, forget_missing, is_degraded, stretch};
@@ -159,6 +161,39 @@ fn runs_around_a_foreign_replica_lose_no_disk() {
     let all = (0..20_000).map(|number| draw(number, &overrides));
     let foreign = all.filter(|drawn| drawn.cluster.foreign.is_some()).take(4);
     assert_eq!(Vec::from_iter(foreign.map(|drawn| drawn.budget)), [Budget::Nothing; 4]);
+}
+
+#[test]
+fn runs_around_a_foreign_replica_do_not_distrust_their_disks() {
+    let overrides = Overrides { profile: Profile::Around, ..Overrides::default() };
+    // Small runs often have old copies of disks, which need distrust.
+    let all = Seed::SMALL.map(|number| draw(number, &overrides));
+    for drawn in all.filter(|drawn| drawn.cluster.foreign.is_some()).take(25) {
+        assert_eq!(drawn.cluster.distrust, None, "{:?}", drawn.seed);
+    }
+}
+
+#[test]
+fn small_seeds_draw_valid_scenarios_with_any_flags() {
+    let mixed = Settings { is_mixed: true, ..Settings::default() };
+    let sizes = [(None, None), (Some(1), None), (Some(2), Some(1)), (Some(7), Some(500))];
+    for (replicas, requests) in sizes {
+        for number in Seed::SMALL.take(quick_or_full(100, 5_000)) {
+            let overrides = Overrides { replicas, requests, ..mixed.of(Seed::new(number)) };
+            let drawn = draw(number, &overrides);
+            assert_eq!(parse(&file::text_of(&drawn)), Ok(drawn), "seed {number}");
+        }
+    }
+}
+
+#[test]
+fn small_seeds_combine_rare_settings_much_more_often() {
+    let combined = |first: u64| {
+        let clusters = (first..first + 1_000).map(|seed| draw(seed, &Overrides::default()).cluster);
+        clusters.filter(|cluster| cluster.removal.is_some() && cluster.distrust.is_some()).count()
+    };
+    let (usual, small) = (combined(0), combined(Seed::SMALL.start));
+    assert!(usual > 0 && small > 4 * usual, "{usual} {small}");
 }
 
 fn judged(profile: Profile) -> usize {

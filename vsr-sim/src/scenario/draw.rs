@@ -6,7 +6,7 @@ use super::draw_disks::{self, Size};
 use super::draw_size::Large;
 use super::{Action, Clocks, Cluster, Overrides, Profile, Scenario, TimeoutSpans};
 use super::{draw_around, draw_bootstrap, draw_degraded, draw_load, draw_newcomers};
-use super::{draw_foreign, draw_slow_return, fork, upgrade, wrong_disk};
+use super::{draw_foreign, draw_slow_return, draw_small, fork, upgrade, wrong_disk};
 use crate::cluster::workload::{Mix, Workload};
 use protosim_engine::engine::node::NodeIndex;
 use protosim_engine::engine::random::{Seed, Stream};
@@ -28,7 +28,7 @@ pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
         Profile::Swarm if is_degraded(seed) => draw_degraded::scenario(seed, overrides),
         Profile::Swarm | Profile::HarshDisk | Profile::HarshDiskBeyond => {
             let scenario = draw_foreign::apply(draw_bootstrap::apply(ordinary(seed, overrides)));
-            wrong_disk::draw(fork::draw(scenario))
+            draw_small::add_distrust(wrong_disk::draw(fork::draw(scenario)))
         }
         Profile::Calm => ordinary(seed, overrides),
     }
@@ -53,12 +53,18 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     cluster.queue = draw_queue(&mut seed.stream("queue"));
     draw_habits(seed, &mut workload);
     let mut duration = draw_duration(&mut seed.stream("duration"), &cluster.timeouts);
-    let large = Large::draw(&mut seed.stream("size"));
+    let mut large = None;
+    if seed.is_small() {
+        duration = draw_small::shrink(&mut seed.stream("size"), &mut cluster, &mut workload);
+    } else {
+        large = Large::draw(&mut seed.stream("size"));
+    }
     if let Some(large) = &large {
         large.apply(&mut cluster, &mut workload);
     }
     let patterns = match &large {
         Some(_) => Large::PATTERNS,
+        None if seed.is_small() => draw_small::PATTERNS,
         None if is_focused => (16, 44),
         None => (3, 40),
     };
@@ -74,7 +80,8 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     steps.extend(upgrade::draw(&mut seed.stream("upgrade"), &mut cluster, &mut workload));
     steps.extend(draw_newcomers::apply(&mut seed.stream("newcomers"), &mut cluster, &mut workload));
     let has_minority = cluster.replicas.min(overrides.replicas.unwrap_or(u8::MAX)) >= 3;
-    let stream = (large.is_none() && has_minority).then(|| seed.stream("slow return"));
+    let has_usual_size = large.is_none() && !seed.is_small();
+    let stream = (has_usual_size && has_minority).then(|| seed.stream("slow return"));
     let slow_return = stream.and_then(|mut stream| {
         let plan = (&mut steps, &mut duration);
         draw_slow_return::apply(&mut stream, &mut cluster, &mut workload, &swarm.links, plan)
@@ -83,7 +90,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     steps.extend(draw_overload(&mut seed.stream("overload"), &cluster));
     let size = Size { requests: workload.requests, replicas: cluster.replicas };
     resize(&mut cluster, &mut workload, overrides, &mut steps);
-    draw_log(&mut seed.stream("checkpoints"), &mut cluster);
+    draw_log(seed, &mut cluster);
     slow_return.into_iter().for_each(|interval| cluster.fit_log(interval));
     if let Some(large) = &large {
         large.apply_to_log(&mut cluster);
@@ -247,7 +254,11 @@ fn draw_late_checkpoints(stream: &mut Stream, cluster: &mut Cluster) -> Vec<Step
 }
 
 /// Most runs reuse the log several times, and take even more checkpoints.
-fn draw_log(stream: &mut Stream, cluster: &mut Cluster) {
+fn draw_log(seed: Seed, cluster: &mut Cluster) {
+    let stream = &mut seed.stream("checkpoints");
+    if seed.is_small() {
+        return draw_small::draw_log(stream, cluster);
+    }
     let intervals = [(1, 4_u32), (4, 8), (3, 12), (3, 16), (1, 32), (1, 64)];
     cluster.fit_log(*stream.pick_weighted(&intervals));
     if stream.chance_ppm(250_000) {
@@ -337,7 +348,11 @@ fn draw_swarm(
     duration: Span,
     patterns: (u64, u64),
 ) -> Swarm {
-    let cues = cues(workload.requests, cluster.replicas);
+    let (cues, holds) = if seed.is_small() {
+        (draw_small::cues(workload.requests), draw_small::holds())
+    } else {
+        (cues(workload.requests, cluster.replicas).to_vec(), HOLDS.to_vec())
+    };
     draw(
         seed,
         &SwarmConfig {
@@ -354,7 +369,7 @@ fn draw_swarm(
             new_leader: "LogChosen",
             server_count: cluster.replicas,
             has_leases: false,
-            holds: &HOLDS,
+            holds: &holds,
             zones: &ZONES,
         },
     )
@@ -397,10 +412,14 @@ fn draw_more_steps(stream: &mut Stream, requests: u32) -> Vec<Step> {
 fn targeted(seed: Seed, steps: Vec<Step>, replicas: u8) -> impl Iterator<Item = Step> {
     let mut aim = seed.stream("aim");
     let mut waits = seed.stream("waits");
-    steps
-        .into_iter()
-        .map(move |step| aimed(&mut aim, named(step, replicas)))
-        .map(move |step| awaiting_target(&mut waits, step))
+    steps.into_iter().map(move |step| {
+        let step = named(step, replicas);
+        // The faults of a small run wait for rare events, at which a replica is seldom busy.
+        if seed.is_small() {
+            return step;
+        }
+        awaiting_target(&mut waits, aimed(&mut aim, step))
+    })
 }
 
 /// Most crashes wait for a replica that has work. Some happen anyway.

@@ -6,14 +6,15 @@
 use protosim_engine::engine::{Span, Stream, Time};
 use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 
+use super::draw_small::Share;
 use super::{Action, Scenario};
 use crate::cluster::budget::Budget;
 
-/// The share of these runs among those with faults, in parts per million.
-const BOOTSTRAP_PPM: u32 = 200_000;
+/// The share of these runs among those with faults.
+const BOOTSTRAP: Share = Share { usual_ppm: 200_000, small_ppm: 330_000 };
 
 /// The share of restored clusters among the other runs whose disks lose nothing.
-const RESTORED_PPM: u32 = 50_000;
+const RESTORED: Share = Share { usual_ppm: 50_000, small_ppm: 330_000 };
 
 /// The moments of a bootstrap.
 const MOMENTS: [(WorldEventName, &str); 5] = [
@@ -30,10 +31,11 @@ pub(super) fn apply(mut scenario: Scenario) -> Scenario {
     if scenario.steps.is_empty() {
         return scenario;
     }
-    if !stream.chance_ppm(BOOTSTRAP_PPM) {
+    if !stream.chance_ppm(BOOTSTRAP.ppm(scenario.seed)) {
         // The only member has the only copy of its entries.
         let keeps_data = matches!(scenario.budget, Budget::ByHand | Budget::Nothing);
-        if keeps_data && scenario.cluster.is_plain() && stream.chance_ppm(RESTORED_PPM) {
+        let may_be_restored = keeps_data && scenario.cluster.is_plain();
+        if may_be_restored && stream.chance_ppm(RESTORED.ppm(scenario.seed)) {
             scenario.cluster.restored = Some(0);
         }
         return scenario;

@@ -2,10 +2,11 @@
 //! to the others, and serves every client that believes it.
 
 use super::Scenario;
+use super::draw_small::Share;
 use crate::cluster::budget::Budget;
 
-/// The share of these runs among those whose disks lose nothing, in parts per million.
-const FOREIGN_PPM: u32 = 50_000;
+/// The share of these runs among those whose disks lose nothing.
+const FOREIGN: Share = Share { usual_ppm: 50_000, small_ppm: 250_000 };
 
 /// The share of their clients that remember a wrong cluster, or none.
 const STRANGERS_PPM: u32 = 700_000;
@@ -16,7 +17,7 @@ pub(super) fn apply(mut scenario: Scenario) -> Scenario {
     let is_possible = matches!(scenario.budget, Budget::ByHand | Budget::Nothing)
         && scenario.cluster.has_room_for_foreign()
         && !scenario.steps.is_empty();
-    if is_possible && stream.chance_ppm(FOREIGN_PPM) {
+    if is_possible && stream.chance_ppm(FOREIGN.ppm(scenario.seed)) {
         scenario.cluster.foreign =
             u8::try_from(stream.below(scenario.cluster.replicas.into())).ok();
         scenario.workload.iter_mut().for_each(|workload| workload.strangers_ppm = STRANGERS_PPM);

@@ -5,6 +5,7 @@
 //! of the replacements, a part of the cluster misses the last operations until the other disk is
 //! there, and is then left alone with it.
 
+use super::draw_small::Share;
 use super::{Action, Scenario};
 use crate::cluster::budget::{self, Budget};
 use crate::cluster::distrust::Distrust;
@@ -14,12 +15,13 @@ use protosim_engine::engine::random::Stream;
 use protosim_engine::engine::time::Span;
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 
-/// The share of routine runs with a new disk, in parts per million.
-const REPLACED_PPM: u32 = 330_000;
+/// The share of routine runs with a new disk.
+const REPLACED: Share = Share { usual_ppm: 330_000, small_ppm: 750_000 };
 
-/// The share of these runs in which an operator removes the replica first, and the share of those
-/// in which it joins again, in parts per million.
-const REMOVED_PPM: u32 = 350_000;
+/// The share of the runs with a new disk in which an operator removes the replica first.
+const REMOVED: Share = Share { usual_ppm: 350_000, small_ppm: 600_000 };
+
+/// The share of removed replicas that join again, in parts per million.
 const JOINS_AGAIN_PPM: u32 = 700_000;
 
 /// The share of replacements at the worst moment, in parts per million.
@@ -46,11 +48,11 @@ pub(super) fn apply(scenario: &mut Scenario, requests: u32) {
     let stream = &mut scenario.seed.stream("replacement");
     let configuration = scenario.cluster.configuration();
     let Some(node) = budget::lost_disk(&configuration, scenario.seed) else { return };
-    if !stream.chance_ppm(REPLACED_PPM) {
+    if !stream.chance_ppm(REPLACED.ppm(scenario.seed)) {
         return;
     }
     scenario.budget = Budget::Wiped;
-    if stream.chance_ppm(REMOVED_PPM) {
+    if stream.chance_ppm(REMOVED.ppm(scenario.seed)) {
         draw_removal(scenario, stream, node, requests);
         return;
     }

@@ -14,6 +14,7 @@ mod draw_newcomers;
 mod draw_replacement;
 mod draw_size;
 mod draw_slow_return;
+mod draw_small;
 mod epilogue;
 pub mod expectation;
 mod fork;

@@ -7,6 +7,7 @@
 //! All sampling uses integer code in this file, so no library update can change a value.
 
 use std::convert::Infallible;
+use std::ops::Range;
 use std::str::FromStr;
 
 use rand_chacha::ChaCha8Rng;
@@ -26,6 +27,14 @@ pub const MILLION: u32 = 1_000_000;
 pub struct Seed(u64);
 
 impl Seed {
+    /// The numbers of the *small seeds*, which draw small runs of a state machine: few clients and
+    /// requests, a short time full of faults, and rare settings in any combination.
+    ///
+    /// A guided search runs many of these seeds. The size depends on nothing but the number, so a
+    /// seed alone repeats such a run. All of them are below 2^53, where many readers of JSON begin
+    /// to round.
+    pub const SMALL: Range<u64> = 5_000_000_000_000_000..9_000_000_000_000_000;
+
     /// The seed with this number. Neighbouring numbers give unrelated runs.
     #[must_use]
     pub const fn new(number: u64) -> Self {
@@ -36,6 +45,12 @@ impl Seed {
     #[must_use]
     pub const fn number(self) -> u64 {
         self.0
+    }
+
+    /// Whether this is one of the [small seeds](Self::SMALL).
+    #[must_use]
+    pub const fn is_small(self) -> bool {
+        Self::SMALL.start <= self.0 && self.0 < Self::SMALL.end
     }
 
     /// The random stream called `name`. Streams with different names are unrelated.

@@ -21,6 +21,18 @@ const SHARES: [(u64, Profile); 6] = [
     (3, Profile::Degraded),
 ];
 
+/// How many of 20 consecutive [small seeds](Seed::SMALL) have each profile.
+///
+/// `Swarm` has the most combinations of rare settings. The runs of `Around` and `Degraded` hardly
+/// get smaller.
+const SMALL_SHARES: [(u64, Profile); 5] = [
+    (10, Profile::Swarm),
+    (3, Profile::HarshDisk),
+    (3, Profile::HarshDiskBeyond),
+    (2, Profile::Around),
+    (2, Profile::Degraded),
+];
+
 /// The choices that a sweep does not leave to its seeds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Settings {
@@ -38,8 +50,9 @@ impl Settings {
             return self.overrides;
         }
 
-        let mut offset = seed.number() % SHARES.iter().map(|(share, _)| share).sum::<u64>();
-        for (share, profile) in SHARES {
+        let shares: &[(u64, Profile)] = if seed.is_small() { &SMALL_SHARES } else { &SHARES };
+        let mut offset = seed.number() % shares.iter().map(|(share, _)| share).sum::<u64>();
+        for &(share, profile) in shares {
             if offset < share {
                 return Overrides { profile, ..self.overrides };
             }
@@ -75,9 +88,12 @@ mod tests {
     #[test]
     fn a_mixed_sweep_has_each_profile_in_its_share() {
         let mixed = Settings { is_mixed: true, ..Settings::default() };
-        for (share, profile) in SHARES {
-            let has_profile = |seed: &u64| mixed.of(Seed::new(*seed)).profile == profile;
-            assert_eq!((100..120).filter(has_profile).count() as u64, share, "{profile:?}");
+        for (first, shares) in [(100, &SHARES[..]), (Seed::SMALL.start, &SMALL_SHARES[..])] {
+            for &(share, profile) in shares {
+                let has_profile = |seed: &u64| mixed.of(Seed::new(*seed)).profile == profile;
+                let count = (first..first + 20).filter(has_profile).count();
+                assert_eq!(count as u64, share, "{profile:?} from seed {first}");
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! A healed majority must make progress while another server can only send, or only receive.
 
 use insta::assert_snapshot;
+use protosim_engine::engine::Seed;
 use protosim_engine::scenario::Profile;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Servers, Span, Test, Untested};
 
@@ -81,6 +82,29 @@ fn test(steps_down: bool) -> Test<Server> {
 #[test]
 fn leader_that_sends_but_does_not_receive_is_reported() {
     assert_snapshot!(redact(&test(false).outcome().unwrap_err().text));
+}
+
+#[test]
+fn search_with_a_duration_reports_the_leader_that_does_not_receive() {
+    // The search ends with its first failure.
+    let failed = test(false).duration(Span::from_secs(60)).outcome().unwrap_err();
+    assert!(failed.text.contains("requests-answered"), "{failed}");
+}
+
+/// The clients of these seeds pause for up to several seconds while the faults last.
+#[test]
+fn pauses_of_clients_do_not_use_up_the_time_for_progress() {
+    let first = Seed::SMALL.start;
+    test(true).requests(4).seeds(first..first + 200).outcome().unwrap();
+}
+
+#[test]
+fn small_seeds_have_shorter_runs() {
+    let events = |first: u64| {
+        let test = cluster(true).no_clients().seeds(first..first + 20);
+        test.outcome().unwrap().events
+    };
+    assert!(3 * events(Seed::SMALL.start) < 2 * events(0));
 }
 
 #[test]

@@ -3,9 +3,12 @@
 //! In some branches the faults just stop, and a newly drawn quorum must recover from that state. The
 //! others get further faults from the [pool](super::pool). The first few strike at once, and often
 //! hit the server that is in the rare state. The rest are spread out as in an ordinary run.
+//!
+//! More than half of the branches also change the way to the state, by other timing or by leaving
+//! out some faults. They reach new states about half again as often as the others.
 
 use protosim_engine::engine::{Seed, Span, Stream, Time};
-use protosim_engine::faults::{Gate, Selector};
+use protosim_engine::faults::{Fault, Gate, Selector};
 use protosim_engine::names::{NodeNames, Party};
 use protosim_engine::scenario::check::has_valid_steps;
 use protosim_engine::scenario::{Branch, Scenario, UntypedStep};
@@ -13,21 +16,32 @@ use protosim_engine::system::System;
 
 use super::corpus::BranchPoint;
 use super::parent::drop_late_steps;
-use super::pool::Chain;
+use super::pool::{Chain, chains, has_only_faults};
 
 /// The most chains of faults that a branch adds. With only a few, most of its events would go into
 /// repeating its parent and into the recovery.
-pub(super) const CHAINS_MAX: u64 = 24;
+pub(super) const CHAINS_MAX: u64 = 12;
 
-/// How many of them are aimed at the rare state.
+/// Half of the branches with faults also keep chains of their parent that have not begun yet. They
+/// keep one for each chain that they add from the pool, but at least this many.
+const PENDING_CHAINS_MIN: u64 = 3;
+
+/// How many of the added chains are aimed at the rare state.
 const AIMED_CHAINS: u64 = 2;
 
 /// The share of branches in which the faults just stop, in parts per million.
-const RECOVERY_PPM: u32 = 250_000;
+const RECOVERY_PPM: u32 = 200_000;
 
 /// The share of branches that also change the timing before their state. They keep the faults that
 /// have led there, so they often reach the same state in another way, or a similar one.
 const EARLIER_PPM: u32 = 400_000;
+
+/// The share of the remaining branches that leave out some faults. The state may not need those
+/// faults, and they may have hidden its consequences.
+const FEWER_FAULTS_PPM: u32 = 330_000;
+
+/// The range of the chance that such a branch leaves out any one chain of faults.
+const OMISSION_PPM: (u64, u64) = (100_000, 500_000);
 
 /// The share of delays that are zero.
 const NO_DELAY_PPM: u32 = 300_000;
@@ -53,6 +67,8 @@ pub(super) fn draw(system: &System, point: &BranchPoint, chains: &[Chain], seed:
     let mut scenario = branching.continuation(chains);
     if branching.stream.chance_ppm(EARLIER_PPM) {
         branching.change_earlier_timing(&mut scenario);
+    } else if branching.stream.chance_ppm(FEWER_FAULTS_PPM) {
+        branching.leave_out_faults(&mut scenario);
     }
     scenario
 }
@@ -88,6 +104,23 @@ impl Branching<'_> {
         scenario.branches.insert(index, Branch { at, seed: self.seed, requests: None });
     }
 
+    fn leave_out_faults(&mut self, scenario: &mut Scenario) {
+        let ppm = self.stream.magnitude(OMISSION_PPM.0, OMISSION_PPM.1);
+        let ppm = u32::try_from(ppm).expect("parts of a million");
+        let mut steps = Vec::new();
+        for chain in chains(&scenario.steps) {
+            if !has_only_faults(chain) || !self.stream.chance_ppm(ppm) {
+                steps.extend_from_slice(chain);
+            }
+        }
+        // A system may refuse the remaining faults without the others, such as a second lost disk
+        // without the replacement of the first one.
+        let all_steps = std::mem::replace(&mut scenario.steps, steps);
+        if !has_valid_steps(scenario, self.system) {
+            scenario.steps = all_steps;
+        }
+    }
+
     fn recovery(&mut self) -> Scenario {
         let end = self.at.plus(self.delay(self.timeout));
         self.point.parent.branch(Branch { at: self.at, seed: self.seed, requests: None }, end)
@@ -105,6 +138,18 @@ impl Branching<'_> {
         let mut scenario = parent.branch(branch, self.at.plus(length));
 
         let system = self.system;
+        if self.stream.chance_ppm(EVEN_PPM) {
+            let mut pending = parent.pending(self.at);
+            // A seed may have drawn a fault that is harmless only among its own few others.
+            pending.retain(|chain| fits(system, &parent.scenario, chain));
+            self.stream.shuffle(&mut pending);
+            for (_, chain) in (0..size.max(PENDING_CHAINS_MIN)).zip(pending) {
+                let mut chain = chain.to_vec();
+                self.spread(&mut chain[0], length);
+                scenario.steps.append(&mut chain);
+            }
+        }
+
         let usable = chains.iter().filter(|chain| fits(system, &parent.scenario, chain));
         for (index, chain) in (0..size).zip(usable) {
             let mut chain = chain.to_vec();
@@ -145,11 +190,12 @@ impl Branching<'_> {
         }
     }
 
-    /// Moves a step of another run to any moment of the branch.
+    /// Moves a step of any run to any moment of the branch.
     fn spread(&mut self, step: &mut UntypedStep, length: Span) {
         if let Some(trigger) = &mut step.on {
-            // A branch is about half as long as the run of a seed.
-            trigger.nth = trigger.nth.div_ceil(2);
+            // Most branches are much shorter than the run for which the step was drawn.
+            let nth = self.stream.magnitude(1, trigger.nth.div_ceil(2).into());
+            trigger.nth = u32::try_from(nth).expect("no more than before");
             trigger.identity = None;
             step.gate = self.gate(Span::ZERO);
         } else {
@@ -177,10 +223,15 @@ fn fits(system: &System, scenario: &Scenario, chain: &[UntypedStep]) -> bool {
     let names = scenario.names();
     let exists =
         |selector: &Selector| names.possible(selector).is_some_and(|nodes| !nodes.is_empty());
-    chain
-        .iter()
-        .filter_map(|step| step.action.fault())
-        .all(|fault| fault.selectors().into_iter().all(exists) && system.survives(scenario, fault))
+    let step_fits = |step: &UntypedStep| {
+        let triggers = step.on.iter().chain(step.lasts.trigger());
+        let mut watched = triggers.flat_map(|trigger| trigger.node.iter().chain(&trigger.peer));
+        let fault_fits = |fault: &Fault| {
+            fault.selectors().into_iter().all(exists) && system.survives(scenario, fault)
+        };
+        watched.all(exists) && step.action.fault().is_none_or(fault_fits)
+    };
+    chain.iter().all(step_fits)
 }
 
 /// Whether the selector stands for one server that a role, chance or the trigger chooses.

@@ -6,7 +6,10 @@
 //! to that moment, and then adds other faults, or stops the faults and demands a recovery. A branch
 //! is an ordinary scenario, so it replays and shrinks like any other.
 //!
-//! - `planner` chooses between a new seed, a branch and a saved run.
+//! Guidance can only return to what some run has reached, so the search also runs many
+//! [small seeds](Seed::SMALL). They are cheap, and often combine rare settings.
+//!
+//! - `planner` chooses between a small seed, an ordinary seed, a branch and a saved run.
 //! - `features` finds seeds with rare features.
 //! - `corpus` and `parent` keep a way to each state, and `store` keeps those on disk.
 //! - `branching` draws a branch, with faults from `pool`.
@@ -52,8 +55,8 @@ use super::thread_meter::ThreadMeter;
 /// The distance between the seeds from which one run chooses. They all have the same profile.
 const SEED_STRIDE: u64 = 1_000_000_000_000;
 
-/// A search that continues a corpus skips up to this many seeds. All seeds then stay below 2^53, which
-/// is the limit of many readers of JSON.
+/// A search that continues a corpus skips up to this many seeds. Its ordinary seeds then stay below
+/// the small ones.
 const SEED_OFFSET_MAX: u64 = 4_000 * SEED_STRIDE;
 
 /// A run of a guided search.
@@ -170,7 +173,13 @@ impl<'a> GuidedSearch<'a> {
         loop {
             let job = self.shared().planner.next();
             match job {
+                Job::SmallSeed => {
+                    let Range { start, end } = Seed::SMALL;
+                    return (self.drawn(Seed::new(start + seed.number() % (end - start))), None);
+                }
                 Job::Seed { candidates, effort } => {
+                    // The plan may number its runs with small seeds.
+                    let seed = Seed::new(seed.number() % Seed::SMALL.start);
                     return (self.rarest(seed, candidates, &effort), None);
                 }
                 Job::Branch { point, chains } => {
@@ -189,12 +198,14 @@ impl<'a> GuidedSearch<'a> {
         }
     }
 
+    fn drawn(&self, seed: Seed) -> Scenario {
+        self.system.draw(seed, &self.plan.settings.of(seed))
+    }
+
     /// The scenario with the rarest features among those of several seeds, from `first` on.
     fn rarest(&self, first: Seed, candidates: u64, effort: &Effort) -> Scenario {
-        let draw = |index: u64| {
-            let seed = Seed::new(first.number().wrapping_add(index * SEED_STRIDE));
-            self.system.draw(seed, &self.plan.settings.of(seed))
-        };
+        let draw =
+            |index: u64| self.drawn(Seed::new(first.number().wrapping_add(index * SEED_STRIDE)));
         if candidates == 1 {
             return draw(0);
         }

@@ -12,12 +12,16 @@ use super::corpus::{BranchPoint, Corpus};
 use super::features::{Effort, Features};
 use super::pool::{Chain, FaultPool};
 
-/// How many ordinary seeds come first. They find the easy bugs, and show which features are rare.
-const FIRST_SEEDS: u64 = 50;
+/// How many seeds come before the first branch. They find the easy bugs, and show which features
+/// are rare. About half of them are small.
+const FIRST_SEEDS: u64 = 100;
 
-/// The share of all events that goes to new seeds. Branches never change the cluster or the links of
-/// their parents, so only seeds bring new ones.
-const SEEDS_PERCENT: u64 = 50;
+/// The share of all events that goes to small seeds. Branches never change the cluster or the links
+/// of their parents, so only seeds bring new ones.
+const SMALL_SEEDS_PERCENT: u64 = 40;
+
+/// The share of all events that goes to ordinary seeds. Some bugs need their load or their length.
+const ORDINARY_SEEDS_PERCENT: u64 = 15;
 
 /// The most seeds from which the one with the rarest features is chosen.
 const CANDIDATES_MAX: u64 = 48;
@@ -25,7 +29,9 @@ const CANDIDATES_MAX: u64 = 48;
 /// What to run.
 #[derive(Debug)]
 pub(super) enum Job {
-    /// The rarest of this many seeds.
+    /// A [small seed](Seed::SMALL).
+    SmallSeed,
+    /// The rarest of this many ordinary seeds.
     Seed { candidates: u64, effort: Arc<Effort> },
     /// A branch, which may add any of these chains of faults.
     Branch { point: BranchPoint, chains: Vec<Chain> },
@@ -45,8 +51,11 @@ pub(super) struct Planner {
     stream: Stream,
     /// The number of seeds that have been planned.
     seeds: u64,
-    /// The events of the seeds, and of all runs.
-    seed_events: u64,
+    /// The number of events in the runs of small seeds.
+    small_events: u64,
+    /// The number of events in the runs of ordinary seeds.
+    ordinary_events: u64,
+    /// The number of events in all runs.
     events: u64,
 }
 
@@ -62,7 +71,8 @@ impl Planner {
             effort: Arc::default(),
             stream,
             seeds: 0,
-            seed_events: 0,
+            small_events: 0,
+            ordinary_events: 0,
             events: 0,
         }
     }
@@ -74,19 +84,27 @@ impl Planner {
             return Job::Stored(path);
         }
         if self.seeds < FIRST_SEEDS {
-            return self.seed(1);
+            return if self.stream.below(2) == 0 { self.seed(1) } else { self.small_seed() };
         }
-        // Chance keeps one long run from being followed by hundreds of the other kind.
-        let has_too_few_seeds = self.seed_events * 100 <= self.events * SEEDS_PERCENT;
-        if (!has_too_few_seeds || self.stream.below(2) == 0)
-            && let Some(point) = self.corpus.choose(&mut self.stream)
+        // Chance keeps one long run from being followed by hundreds of another kind.
+        if self.is_below_share(self.ordinary_events, ORDINARY_SEEDS_PERCENT)
+            && self.stream.below(2) == 0
         {
-            // Some chains will not fit the cluster.
-            let chains = self.pool.draw(2 * CHAINS_MAX, &mut self.stream);
-            return Job::Branch { point, chains };
+            let candidates = self.stream.magnitude(2, CANDIDATES_MAX);
+            return self.seed(candidates);
         }
-        let candidates = self.stream.magnitude(2, CANDIDATES_MAX);
-        self.seed(candidates)
+        if self.is_below_share(self.small_events, SMALL_SEEDS_PERCENT) && self.stream.below(4) != 0
+        {
+            return self.small_seed();
+        }
+        let Some(point) = self.corpus.choose(&mut self.stream) else { return self.small_seed() };
+        // Some chains will not fit the cluster.
+        let chains = self.pool.draw(2 * CHAINS_MAX, &mut self.stream);
+        Job::Branch { point, chains }
+    }
+
+    const fn is_below_share(&self, events: u64, percent: u64) -> bool {
+        events * 100 <= self.events * percent
     }
 
     fn seed(&mut self, candidates: u64) -> Job {
@@ -94,9 +112,18 @@ impl Planner {
         Job::Seed { candidates, effort: Arc::clone(&self.effort) }
     }
 
+    const fn small_seed(&mut self) -> Job {
+        self.seeds += 1;
+        Job::SmallSeed
+    }
+
     /// Notes that a seed with these `features` has run.
     pub(super) fn add_seed(&mut self, scenario: &Scenario, features: &Features, events: u64) {
-        self.seed_events += events;
+        if scenario.seed.is_small() {
+            self.small_events += events;
+        } else {
+            self.ordinary_events += events;
+        }
         Arc::make_mut(&mut self.effort).add(features, events);
         self.pool.add(&scenario.steps, &mut self.stream);
     }

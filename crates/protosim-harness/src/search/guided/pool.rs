@@ -26,6 +26,11 @@ pub(super) fn chains(steps: &[UntypedStep]) -> impl Iterator<Item = &[UntypedSte
     steps.chunk_by(|_, next| next.gate.is_relative())
 }
 
+/// Whether a chain has no requests and no expectations, so that it makes sense at any other time.
+pub(super) fn has_only_faults(chain: &[UntypedStep]) -> bool {
+    chain.iter().all(|step| step.action.fault().is_some())
+}
+
 /// Chains of faults, by the kind of their first step.
 #[derive(Debug, Default)]
 pub(super) struct FaultPool {
@@ -39,10 +44,7 @@ pub(super) struct FaultPool {
 impl FaultPool {
     /// Adds the steps of a drawn scenario. They may replace older examples.
     pub(super) fn add(&mut self, steps: &[UntypedStep], stream: &mut Stream) {
-        for chain in chains(steps) {
-            if chain.iter().any(|step| step.action.fault().is_none()) {
-                continue;
-            }
+        for chain in chains(steps).filter(|chain| has_only_faults(chain)) {
             let index = *self.indexes.entry(kind_of(&chain[0])).or_insert_with(|| {
                 self.kinds.push(Vec::new());
                 self.kinds.len() - 1
