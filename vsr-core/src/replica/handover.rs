@@ -7,13 +7,18 @@
 //!
 //! A backup that will stop may still win a view. It hands that over as soon as it hears from a
 //! backup that stays. Until then it leads, so replicas that all stop do not pass the view around.
-//! It does so only once: if the others keep failing to begin a view, it is the better primary.
+//! It does so only once: if the others keep failing to begin a view, it is the better primary. For
+//! the same reason, a primary that is to be removed waits for a long time before its third attempt.
 
 use super::Replica;
 use crate::io::{Effect, Effects, Event};
 use crate::message::{ClientMessage, CommitOk, NewView};
 use crate::number::ReplicaIndex;
 use crate::state_machine::StateMachine;
+
+/// How long a primary that is to be removed keeps its view after two handovers have failed, in
+/// timeouts of a view change.
+const REMOVAL_PAUSE_TIMEOUTS: u64 = 32;
 
 impl<S: StateMachine> Replica<S> {
     /// Begins the handover.
@@ -28,6 +33,17 @@ impl<S: StateMachine> Replica<S> {
             self.primary.draining_since = Some(self.now);
             self.find_successor(effects);
         }
+    }
+
+    /// Begins the handover of a primary that an operator wants to remove. The operator repeats the
+    /// request, so the cluster would hardly ever have a primary if each request ended a view.
+    pub(super) fn drain_for_removal(&mut self, effects: &mut Effects) {
+        let pause = self.configuration.timeouts.abandon_view_change.times(REMOVAL_PAUSE_TIMEOUTS);
+        if self.has_passed_on_won_view && self.now.since(self.view_change_began) < pause {
+            return;
+        }
+        self.has_passed_on_won_view |= self.will_stop;
+        self.on_drain(effects);
     }
 
     /// Asks the backups for the ends of their logs when the last operation is executed.

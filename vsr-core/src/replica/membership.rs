@@ -271,7 +271,7 @@ impl<S: StateMachine> Replica<S> {
             self.primary.removing = Some(removal.replica);
             self.prepare_queued(effects);
         } else if self.primary.draining_since.is_none() {
-            self.on_drain(effects);
+            self.drain_for_removal(effects);
         }
     }
 
