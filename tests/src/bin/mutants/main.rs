@@ -3,11 +3,13 @@
 //! ```text
 //! cargo run -p vsr-tests --bin mutants -- rate         # failures per core-second
 //! cargo run -p vsr-tests --bin mutants -- detect       # seeds until the first failure
+//! cargo run -p vsr-tests --bin mutants -- compare      # seeds against the guided search
 //! cargo run -p vsr-tests --bin mutants -- mix          # the best shares of all profiles
 //! cargo run -p vsr-tests --bin mutants -- record       # docs/vsr/track-record.md
 //! cargo run -p vsr-tests --bin mutants -- scenarios    # scenarios that must fail
 //! ```
 
+mod compare;
 mod detect;
 mod mix;
 mod rate;
@@ -36,6 +38,8 @@ enum Command {
     Rate(rate::RateArgs),
     /// Sweep seeds until one fails, and report how many it took.
     Detect(detect::DetectArgs),
+    /// Compare the CPU time until the first failure, for seeds and for the guided search.
+    Compare(compare::CompareArgs),
     /// Find the share of each profile with which a sweep finds most.
     Mix(mix::MixArgs),
     /// Write docs/vsr/track-record.md.
@@ -49,6 +53,7 @@ fn main() -> ExitCode {
     let done = match &cli.command {
         Command::Rate(args) => rate::run(args, &cli.only),
         Command::Detect(args) => detect::run(args, &cli.only),
+        Command::Compare(args) => compare::run(args, &cli.only).map(|()| true),
         Command::Mix(args) => mix::run(args, &cli.only),
         Command::Record => record::run(&cli.only),
         Command::Scenarios => scenarios(&cli.only),
