@@ -181,6 +181,10 @@ impl Run<'_> {
         let checkers = self.monitor().checkers();
         let Some(disk) = checkers.unconfirmed_disk(replica) else { return true };
         self.driver.scenario.cluster.configuration().replicas().any(|other| {
+            // The proof on a lost disk is of no use.
+            if self.is_out(node_of(other)) {
+                return false;
+            }
             let running = self.replica(node_of(other));
             checkers.proves_members(other)
                 || running.is_some_and(|running| running.replica().member(replica) == Some(disk))
