@@ -75,6 +75,8 @@ observations! {
     fn executed(executed: &Executed<'_>);
     /// A replica replaced its state by that of the checkpoint that its superblock names.
     fn restored(restored: &Restored);
+    /// A replica started to write an entry to its log.
+    fn slot_write_started(write: &SlotWrite);
     /// A disk no longer holds an entry that was written to it. `facts` contain the change.
     fn entry_lost(lost: &LostEntry<'_>);
     /// A copy of a superblock was written. `facts` contain it.
@@ -207,6 +209,14 @@ pub(super) struct NamedCheckpoint<'a> {
     pub(super) record: &'a CheckpointRecord,
     pub(super) checkpoint: &'a Checkpoint,
     pub(super) expected: &'a ExpectedCheckpoint,
+}
+
+/// A write to the ring of prepares.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SlotWrite {
+    pub(super) replica: ReplicaIndex,
+    /// The number of the slot in the ring.
+    pub(super) slot: u64,
 }
 
 /// The end of a replica's step.

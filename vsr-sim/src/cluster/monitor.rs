@@ -504,7 +504,7 @@ impl Observer<Node> for Monitor {
                 (&mut self.disk_use[replica.index()], (zone_at(write.zone), write.offset));
             let used = disk.write(&self.configuration, place, &write.bytes);
             self.judge_disk_use(now, replica, used);
-            self.checkers.write_started(now, replica);
+            self.checkers.write_started(now, replica, zone_at(write.zone), write.offset);
         }
     }
 

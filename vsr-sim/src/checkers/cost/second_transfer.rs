@@ -6,11 +6,13 @@
 
 use vsr_core::checksum::Checksum;
 use vsr_core::message::{Command, GetCheckpoint};
-use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
+use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};
 use vsr_core::quorum::ReplicaSet;
 
 use super::repeated_fetch::REPEATED_FETCH;
-use crate::checkers::checker::{Checker, Delivered, Judgement, Restored, SuperblockWritten};
+use crate::checkers::checker::{
+    Checker, Delivered, Judgement, Restored, SlotWrite, SuperblockWritten,
+};
 use crate::checkers::ground_truth::GroundTruth;
 use crate::checkers::property::Property;
 use protosim_engine::engine::time::Time;
@@ -30,38 +32,6 @@ const SILENT_AFTER: u32 = 6;
 pub(in crate::checkers) struct SecondTransfer {
     /// The newest transfer of each replica.
     transfers: [Transfer; REPLICA_COUNT_MAX as usize],
-    /// The last prepares that each replica has received.
-    prepares: [RecentPrepares; REPLICA_COUNT_MAX as usize],
-}
-
-/// The arrival of a prepare.
-#[derive(Clone, Copy, Debug, Default)]
-struct Arrival {
-    op: OpNumber,
-    view: ViewNumber,
-    at: Time,
-}
-
-/// The last arrival for each of the latest operations.
-#[derive(Debug, Default)]
-struct RecentPrepares([Arrival; Self::SIZE]);
-
-impl RecentPrepares {
-    const SIZE: usize = 32;
-
-    fn add(&mut self, arrival: Arrival) {
-        self.0[Self::index(arrival.op)] = arrival;
-    }
-
-    /// Whether the prepare for `op` in `view` has arrived at `since` or later.
-    fn has_arrived(&self, op: OpNumber, view: ViewNumber, since: Time) -> bool {
-        let arrival = self.0[Self::index(op)];
-        arrival.op == op && arrival.view == view && arrival.at >= since
-    }
-
-    fn index(op: OpNumber) -> usize {
-        usize::try_from(op.get() % Self::SIZE as u64).expect("a small number")
-    }
 }
 
 /// A checkpoint of which a replica has requested pieces.
@@ -81,6 +51,9 @@ struct Transfer {
     has_asked: bool,
     /// Whether it has shown that it has entries after the checkpoint. Its disk may still lack them.
     has_log: bool,
+    /// The last operation after the checkpoint that the replica has received from the primary of
+    /// its view since it restored the checkpoint.
+    offered: Option<OpNumber>,
     /// How often it has asked a source for headers. Until the checkpoint is written, they are those
     /// of its old log.
     header_requests: u32,
@@ -163,19 +136,25 @@ impl Checker for SecondTransfer {
             transfer.sources.insert(delivered.message.from);
         }
         if let Command::Prepare(prepare) = &delivered.message.command {
-            let (op, next) = (prepare.entry.header().op, transfer.op.next());
-            let view = delivered.message.view;
-            let prepares = &mut self.prepares[delivered.to.index()];
-            prepares.add(Arrival { op, view, at: facts.now });
-            // A replica that has caught up gets the next entry without asking. That entry may have
-            // come early, and have waited until the replica had installed the log of the view.
-            let is_in_view = facts.superblock(delivered.to).log_view == view;
-            let booted_at = facts.replica(delivered.to).booted_at;
-            let follows_early_entry =
-                op > next && is_in_view && prepares.has_arrived(next, view, booted_at);
-            let has_caught_up = op == next || follows_early_entry;
-            transfer.has_log |= transfer.completed_at.is_some() && has_caught_up;
+            // A replica that has caught up gets the next entry without asking.
+            let op = prepare.entry.header().op;
+            let is_complete = transfer.completed_at.is_some();
+            transfer.has_log |= is_complete && op == transfer.op.next();
+
+            let is_in_view = facts.superblock(delivered.to).log_view == delivered.message.view;
+            if is_complete && is_in_view && op > transfer.op {
+                transfer.offered = Some(op);
+            }
         }
+        None
+    }
+
+    fn slot_write_started(&mut self, facts: &GroundTruth, write: &SlotWrite) -> Judgement {
+        // A replica appends a new entry only to a log without a gap. The earlier entries may have
+        // come during the transfer, and a slow disk may not have stored any of them yet.
+        let transfer = &mut self.transfers[write.replica.index()];
+        let slots = u64::from(facts.configuration.slots);
+        transfer.has_log |= transfer.offered.is_some_and(|op| op.get() % slots == write.slot);
         None
     }
 
@@ -255,8 +234,8 @@ impl Transfer {
 mod tests {
     use std::sync::Arc;
 
-    use vsr_core::checkpoint::Checkpoint;
     use vsr_core::checksum::Checksum;
+    use vsr_core::io::Zone;
     use vsr_core::message::{CheckpointPiece, Command, GetCheckpoint, GetState, Prepare};
     use vsr_core::number::OpNumber;
 
@@ -266,11 +245,7 @@ mod tests {
 
     /// r2 has fetched a checkpoint from r0.
     fn fetched() -> TestCluster {
-        let (cluster, checkpoint) = TestCluster::at_checkpoint();
-        fetch(cluster, &checkpoint)
-    }
-
-    fn fetch(mut cluster: TestCluster, checkpoint: &Checkpoint) -> TestCluster {
+        let (mut cluster, checkpoint) = TestCluster::at_checkpoint();
         let (op, checksum) = (checkpoint.op(), checkpoint.checksum());
         let get = GetCheckpoint { op, checksum, part: 1, offset: 0 };
         cluster.address(2, 0, Command::GetCheckpoint(get));
@@ -283,7 +258,7 @@ mod tests {
             bytes: Box::new([0]),
         };
         cluster.address(0, 2, Command::Checkpoint(Arc::new(piece)));
-        cluster.store_checkpoint(2, checkpoint);
+        cluster.store_checkpoint(2, &checkpoint);
         cluster.checkers.restored(cluster.now, r(2), Some(2));
         cluster.wait(Span::from_ms(1));
         cluster
@@ -315,25 +290,21 @@ mod tests {
     }
 
     #[test]
-    fn accepts_second_transfer_if_the_next_entry_came_early_and_was_not_lost_in_a_restart() {
-        for (restarts, expected) in [(false, None), (true, Some("second-transfer"))] {
-            let (mut cluster, checkpoint) = TestCluster::at_checkpoint();
-            let prepare_next = |cluster: &mut TestCluster, number| {
+    fn accepts_second_transfer_only_if_a_later_prepare_was_appended() {
+        for (is_appended, expected) in [(true, None), (false, Some("second-transfer"))] {
+            let mut cluster = fetched();
+            let [_, entry] = [3, 4].map(|number| {
                 let request = cluster.request(number, b"put");
-                let entry = cluster.next(0, &request);
-                let prepare = Prepare { entry, commit: checkpoint.op() };
-                cluster.deliver(0, 2, 0, Command::Prepare(prepare), cluster.now);
-                cluster.wait(Span::from_ms(1));
-            };
-            prepare_next(&mut cluster, 3);
-            if restarts {
-                cluster.restart(2);
-                cluster.wait(Span::from_ms(1));
+                cluster.next(0, &request)
+            });
+            let prepare = Prepare { entry, commit: OpNumber::new(3) };
+            cluster.deliver(0, 2, 0, Command::Prepare(prepare), cluster.now);
+            if is_appended {
+                let offset = 5 * cluster.configuration.prepare_slot_size();
+                cluster.checkers.write_started(cluster.now, r(2), Zone::Prepares, offset);
             }
-            let mut cluster = fetch(cluster, &checkpoint);
-            prepare_next(&mut cluster, 4);
             fetch_another(&mut cluster);
-            assert_eq!(cluster.found(), expected, "restarts: {restarts}");
+            assert_eq!(cluster.found(), expected, "appended: {is_appended}");
         }
     }
 

@@ -9,7 +9,7 @@ use vsr_core::state_machine::StateMachine;
 use vsr_core::superblock::Superblock;
 
 use super::super::checker::{
-    Checker as _, CheckpointWritten, LostEntry, NamedCheckpoint, SuperblockWritten,
+    Checker as _, CheckpointWritten, LostEntry, NamedCheckpoint, SlotWrite, SuperblockWritten,
 };
 use super::super::coverage::CoverageMark;
 use super::super::ground_truth::{
@@ -24,10 +24,15 @@ use protosim_engine::engine::time::Time;
 const CRASH: &str = "crash";
 
 impl<S: StateMachine> Checkers<S> {
-    /// A replica starts to write.
-    pub fn write_started(&mut self, now: Time, replica: ReplicaIndex) {
+    /// A replica starts to write at `offset` bytes into `zone`.
+    pub fn write_started(&mut self, now: Time, replica: ReplicaIndex, zone: Zone, offset: u64) {
         self.facts.now = now;
         self.facts.replica_mut(replica).writes_in_flight += 1;
+        if zone == Zone::Prepares {
+            let slot = offset / self.facts.configuration.prepare_slot_size();
+            let write = SlotWrite { replica, slot };
+            self.judge(|all, facts| all.slot_write_started(facts, &write));
+        }
     }
 
     fn write_ended(&mut self, replica: ReplicaIndex) {
