@@ -1,8 +1,8 @@
 //! Reports for people: the verdict first, then both sides of the contradiction, what led to it, and
 //! commands to copy.
 //!
-//! Commands and tests print [`run`] for a single run, [`unmet`] for a regression, and [`sweep`] for
-//! a summary.
+//! Commands and tests print [`run`] for a single run, [`unmet`] for a regression, and [`sweep()`]
+//! for a summary.
 
 mod sweep;
 
