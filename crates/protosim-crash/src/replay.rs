@@ -99,7 +99,8 @@ fn repeat(
     };
     let hash = tester.cursor.marks[case.first().moment].hash;
     let fault = window::describe_faults(&mut tester, case.recovery.as_ref(), &case.trial)?;
-    let record = ReplayRecord::new(fault, failure, signature(hash) == scenario.hash);
+    let mut record = ReplayRecord::new(fault, failure, signature(hash) == scenario.hash);
+    record.evidence.iter_mut().for_each(|line| scenario.crash.reword(line));
 
     let mut transcript = Transcript::default();
     if options.logs.is_some() || options.strace.is_some() {

@@ -352,6 +352,7 @@ fn store_gets_its_writes_from_the_command() {
     };
     test("sync").exits(exit::OK);
     test("true").has(exit::SAFETY, &["`--list`", "acknowledged"]).lacks("`--state`");
+    project.run("replay latest").has(exit::SAFETY, &["`--list`"]).lacks("`--state`");
 }
 
 #[test_kind::slow]
