@@ -89,7 +89,10 @@ fn replies_to_another_client_do_not_replace_a_subscription() {
 #[test_kind::slow]
 fn heartbeat_must_resume_but_may_back_off_first() {
     let project = project();
-    run(&project, "gives-up").has(exit::COST, &["agent no longer sends `GET /alive` to hub:80"]);
+    run(&project, "gives-up").has(
+        exit::COST,
+        &["agent no longer sends `GET /alive` to hub:80", "only 1 thread instead of 2"],
+    );
     run(&project, "backs-off").exits(exit::OK);
 }
 

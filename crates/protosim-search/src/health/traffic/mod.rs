@@ -17,6 +17,7 @@ use protosim_engine::format;
 use protosim_engine::run::{Description, Ended, Finding, FindingKind, Part};
 
 use self::flow::{Direction, Periodic};
+use super::servers;
 
 const PROPERTY: HealthProperty = HealthProperty::TrafficResumes;
 
@@ -88,7 +89,7 @@ impl Observer for IdleTraffic {
         // One dead loop often silences several flows.
         let first = missing.first();
         Ok(Vec::from_iter(
-            first.and_then(|first| first.finding(simulation.now(), &branch, silence)),
+            first.and_then(|first| first.finding(simulation.now(), &branch, &twin, silence)),
         ))
     }
 }
@@ -142,7 +143,7 @@ impl Awaited {
             && (self.resumed.count() as usize) < periodic.owners.len()
     }
 
-    fn finding(&self, at: Time, branch: &Branch, silence: Span) -> Option<Finding> {
+    fn finding(&self, at: Time, branch: &Branch, twin: &Branch, silence: Span) -> Option<Finding> {
         let Periodic { flow, owners } = &self.expected;
         let (&owner, rhythm) = owners.iter().find(|(owner, _)| !self.resumed.contains(**owner))?;
         let machine = &branch.config().machines[owner.index()];
@@ -163,8 +164,7 @@ impl Awaited {
             machine.name, peer.name, flow.port
         );
         let mut evidence = format!(
-            "Without faults, it does so about every {}. A fork of this run waited for another {}, \
-             and it never did.",
+            "Without faults, it does so about every {}. It was still silent {} later.",
             format::seconds(rhythm.period),
             format::seconds(silence),
         );
@@ -172,6 +172,14 @@ impl Awaited {
             place += ", on a half-open connection";
             evidence += " It still holds a connection that the other end has dropped. Only a read \
                          timeout, a heartbeat or a short TCP keepalive would reveal that.";
+        } else {
+            let [left, usual] = [branch, twin].map(|run| thread_count(run.world(), owner));
+            if left < usual {
+                let threads = format::counted(left, "thread");
+                evidence += &format!(" It has only {threads} instead of {usual}.");
+            }
+            evidence += " Look for a loop that ends after an error, or for a subscription that is \
+                         not renewed after a reconnect.";
         }
         let message = Description::new(headline).with(Part::prose(evidence));
         Some(Finding {
@@ -183,6 +191,11 @@ impl Awaited {
             at,
         })
     }
+}
+
+fn thread_count(world: &World, node: NodeIndex) -> u64 {
+    let processes = world.process(node).map(servers::processes).unwrap_or_default();
+    processes.iter().map(|process| process.threads.len() as u64).sum()
 }
 
 fn has_half_open_connection(world: &World, owner: NodeIndex, port: u16) -> bool {
