@@ -32,9 +32,8 @@ pub(super) fn violation(test: &Test, all: &[Test], exposure: Exposure) -> Option
     let place = place(name, text, exposure);
 
     drop_frames_of_rust(&mut lines);
-    if lines.len() > 2 * LINES {
-        lines.splice(LINES..lines.len() - LINES, ["..."]);
-    }
+    drop_frames_of_python(&mut lines);
+    abridge(&mut lines, name);
     let mut message = Description::new(format!("The test `{name}` fails.")).with(Part::log(lines));
     if !all.is_empty() {
         let count = |status| all.iter().filter(|test| test.status == status).count();
@@ -46,6 +45,33 @@ pub(super) fn violation(test: &Test, all: &[Test], exposure: Exposure) -> Option
     Some(Event::test_failed(FindingKind::Safety, name, place, message))
 }
 
+/// Keeps the start and the end of a long message.
+///
+/// If an error comes from deep inside a library, pytest shows neither of those in the user's code.
+/// The failed statement of the test then takes the place of the start.
+fn abridge(lines: &mut Vec<&str>, name: &str) {
+    if lines.len() <= 2 * LINES {
+        return;
+    }
+    let end = lines.len() - LINES;
+    // pytest prints a statement with the mark `>`, and below it a place such as `test_a.py:38:`.
+    let file = name.split("::").next().unwrap_or(name);
+    let is_place = |line: &&str| line.strip_prefix(file).is_some_and(|rest| rest.starts_with(':'));
+    let place = lines.iter().rposition(is_place).filter(|place| (LINES..end).contains(place));
+    let statement = place.and_then(|place| {
+        let start = lines[..place].iter().rposition(|line| line.starts_with('>'))?;
+        Some(start.max(place + 1 - LINES)..place + 1)
+    });
+    let Some(statement) = statement else {
+        lines.splice(LINES..end, ["..."]);
+        return;
+    };
+    // The exceptions at the start stay, because they decide whether the failure is a mistake.
+    let before = &lines[..statement.start.min(LINES)];
+    let errors = Vec::from_iter(before.iter().copied().filter(|line| line.starts_with("E ")));
+    *lines = [&errors[..], &["..."], &lines[statement], &["..."], &lines[end..]].concat();
+}
+
 /// With `RUST_BACKTRACE`, the standard library's frames would crowd out the user's.
 fn drop_frames_of_rust(lines: &mut Vec<&str>) {
     for line in std::mem::take(lines) {
@@ -55,6 +81,20 @@ fn drop_frames_of_rust(lines: &mut Vec<&str>) {
         } else {
             lines.push(line);
         }
+    }
+}
+
+/// A traceback of `unittest` may begin with many frames of the runner and of `asyncio`.
+fn drop_frames_of_python(lines: &mut Vec<&str>) {
+    let is_frame = |line: &str| line.starts_with("  File \"");
+    let is_standard = |line: &str| line.contains("/lib/python") && !line.contains("-packages/");
+    let first = lines.iter().position(|line| is_frame(line));
+    let own = lines.iter().position(|line| is_frame(line) && !is_standard(line));
+    // The error of an earlier traceback is not indented, and must stay.
+    if let (Some(first), Some(own)) = (first, own)
+        && lines[first..own].iter().all(|line| line.starts_with(' '))
+    {
+        lines.drain(first..own);
     }
 }
 
@@ -145,6 +185,35 @@ mod tests {
         assert_eq!(places(refused, Exposure::Faults), ["any test: a network error"; 2]);
         assert_eq!(places(refused, Exposure::Delays)[1], "`b`: a network error");
         assert_eq!(places("E   KeyError: 'x'", Exposure::Faults)[1], "`b`: KeyError");
+    }
+
+    #[test]
+    fn long_traceback_keeps_the_failed_statement_of_the_test() {
+        let abridged = |name| {
+            let own = [">       urlopen(url)", "test_a.py:38: "];
+            let mut lines = [&["E   Empty"][..], &["cause"; 30], &own, &["library"; 30]].concat();
+            abridge(&mut lines, name);
+            lines.dedup();
+            lines
+        };
+        let expected =
+            ["E   Empty", "...", ">       urlopen(url)", "test_a.py:38: ", "...", "library"];
+        assert_eq!(abridged("test_a.py::test_get"), expected);
+        assert_eq!(abridged("TestGet"), ["E   Empty", "cause", "...", "library"]);
+    }
+
+    #[test]
+    fn traceback_begins_in_the_code_of_the_user() {
+        let runner = ["  File \"/usr/lib/python3.11/asyncio/runners.py\", line 118", "    run()"];
+        let own = ["  File \"/app/test_a.py\", line 3", "    get()"];
+        let mut lines = [&["Traceback:"][..], &runner, &own, &runner].concat();
+        drop_frames_of_python(&mut lines);
+        assert_eq!(lines, [&["Traceback:"][..], &own, &runner].concat());
+
+        let chained = [&runner[..], &["KeyError: 1"], &own].concat();
+        let mut lines = chained.clone();
+        drop_frames_of_python(&mut lines);
+        assert_eq!(lines, chained);
     }
 
     #[test]
