@@ -91,7 +91,7 @@ ROWS = {
     19: Row("BullMQ 4585: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=6.1.2",
             "bullmq=6.9.0", "^jobs-complete"),
     20: Row("RQ 1553: a job is lost", "queues/rq.toml", "rq=1.12.0", None, "^no-lost-jobs",
-            says=r"Its state\s+(JobStatus.)?(queued|QUEUED)"),
+            says=r"Its state:\s+(JobStatus.)?(queued|QUEUED)"),
     21: Row("RQ 2061: a healthy job is marked as failed", "queues/rq.toml", "rq=1.16.1",
             "rq=2.0.0", "^accurate-job-status", says="stuck in intermediate queue"),
     22: Row("Celery 8091: a worker takes no more jobs", "queues/celery.toml", "celery=5.3.6", None,

@@ -213,6 +213,9 @@ pub fn without_test_machine(text: &str) -> String {
         (" of {c0}", ""),
         (" on {c0}", ""),
     ];
+    if text == "c0" {
+        return "test".to_owned();
+    }
     let found =
         PHRASES.iter().filter_map(|(phrase, plain)| Some((text.find(phrase)?, phrase, plain)));
     found
@@ -303,6 +306,7 @@ mod tests {
     fn only_the_first_mention_of_the_test_machine_is_removed() {
         let text = "An assertion on c0 does not hold: job lost on c0 too";
         assert_eq!(without_test_machine(text), "An assertion does not hold: job lost on c0 too");
+        assert_eq!(without_test_machine("c0"), "test");
     }
 
     #[test]

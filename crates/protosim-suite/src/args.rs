@@ -116,7 +116,8 @@ pub struct TestArgs {
     /// `target/protosim`.
     #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     out: Option<PathBuf>,
-    /// List all tests and warnings in the summary, and show where the time went.
+    /// Print all the evidence of each failure, list all tests and warnings in the summary, and show
+    /// where the time went.
     #[arg(short, long, help_heading = OUTPUT)]
     verbose: bool,
     /// Write the functions and lines of compiled code that ran to lcov.info. Patterns select the

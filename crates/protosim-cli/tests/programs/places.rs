@@ -51,9 +51,8 @@ impl Bank {
     fn has_its_race_explained(&self, project: &Project) {
         // A hold within the first lock shows the race too: the others then wait right behind it.
         let frame = format!("{}:", self.file);
-        project
-            .run(RACES)
-            .has(exit::SAFETY, &[" 1 fault in ", "serve (", &frame, "The interleaving"]);
+        project.run(RACES).has(exit::SAFETY, &[" 1 fault in ", "serve (", &frame]);
+        project.run("replay latest --set mode=racy").has(exit::SAFETY, &["The interleaving"]);
         let window = format!("{}:{}", self.file, self.line("window"));
         let stall = format!(r#""node": "bank", "at": "{window}", "span": "30ms", "times": 9"#);
         let step = format!(r#"{{"at": "0s", "do": {{"stall": {{{stall}}}}}}}"#);

@@ -119,6 +119,25 @@ fn page_shows_each_kind_of_part_and_no_color_codes() {
     insta::assert_snapshot!("html_of_each_kind_of_part", found["sample"].as_str().unwrap());
 }
 
+#[test_kind::needs(chromium)]
+fn page_of_a_test_command_has_no_cluster() {
+    let project = Project::empty("test-page");
+    project.write("test.sh", "echo 'no seat'; exit 1");
+    project.run("test --jobs 1 --seeds 0..1 -- sh test.sh").exits(exit::SAFETY);
+    project.run("replay latest --report run.html").exits(exit::SAFETY);
+    let mut browser = Browser::start(&project.directory.join("target"));
+    browser.open(&project.directory.join("run.html"));
+    let found = browser.run(&format!(
+        "{READER}\nreturn {{ header: texts('header'), summary: texts('.summary'), \
+         others: all('.diagram, .properties').length }};"
+    ));
+    assert!(browser.problems().is_empty(), "{:?}", browser.problems());
+    shows(&found, "header", "sh test.sh");
+    shows(&found, "summary", "no seat");
+    assert!(!found["header"].to_string().contains("client"), "{found}");
+    assert_eq!(found["others"], 0, "{found}");
+}
+
 /// Finds a failure, and reads its page with `report.js`, which filters the logs by `filter`.
 ///
 /// The likely cause is a guess, and seeds depend on the installed servers. So this takes the first

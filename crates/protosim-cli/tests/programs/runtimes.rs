@@ -59,7 +59,9 @@ fn goroutines_of_a_single_thread_run_in_every_order() {
 #[cfg(target_arch = "x86_64")]
 fn java_thread_is_preempted_between_two_atomic_operations() {
     let project = java();
-    project.run(&sweep("racy", 300)).has(exit::SAFETY, &["in Seats.racy (Seats.java:22)"]);
+    project
+        .run(&sweep("racy", 300))
+        .has(exit::SAFETY, &["Seats.racy (Seats.java:22)", "is preempted there"]);
     project.run("replay latest --exact --set mode=racy").has(exit::SAFETY, &["as recorded"]);
 }
 

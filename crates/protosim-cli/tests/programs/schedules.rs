@@ -22,12 +22,16 @@ fn suite(arguments: &str) -> Project {
 #[test]
 fn race_in_a_suite_is_shown_as_source_lines() {
     let project = suite("seats");
-    let output = project.run(SWEEP);
+    // A search has only one screen for it.
+    let found = project.run(SWEEP);
+    found.has(exit::CRASH, &["was held for", "test.c:25", "a replay prints all the evidence"]);
+    found.lacks("What led here").lacks("starvation");
+
+    project.run("replay latest --exact").has(exit::CRASH, &["as recorded"]);
+    let output = project.run("replay latest");
     output.has(exit::CRASH, &["The interleaving on c0", "is held in book (test.c:25)"]);
     // The second thread is never stopped, so only tracing can show its lines.
     assert_eq!(output.text.matches("book (test.c:24)").count(), 2, "{}", output.text);
-    assert!(!output.text.contains("starvation"), "{}", output.text);
-    project.run("replay latest --exact").has(exit::CRASH, &["as recorded"]);
 }
 
 #[test]

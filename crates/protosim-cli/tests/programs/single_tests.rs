@@ -110,7 +110,7 @@ fn failure_replays_without_the_other_tests_and_comes_first_next_time() {
 #[test]
 fn tests_share_a_batch_and_its_failure_is_reported_alone() {
     let project = project();
-    search(&project, "--max-failures 1 --fail-on margin", "waits naps races dozes")
+    search(&project, "-v --max-failures 1 --fail-on margin", "waits naps races dozes")
         .has(exit::SAFETY, &["of several tests each", "margin         races fails"]);
     let tests = &summary(&project)["tests"];
     assert_ne!([&tests["naps"]["directed"], &tests["dozes"]["directed"]], [0, 0]);

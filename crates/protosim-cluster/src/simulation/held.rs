@@ -19,6 +19,9 @@ const MAX_FRAMES: usize = 8;
 const MAX_OVERTAKERS: usize = 4;
 const MAX_CALLS: usize = 6;
 
+/// The C library makes these system calls in each new thread, so they explain nothing.
+const CALLS_OF_NEW_THREADS: [&str; 2] = ["rseq", "set_robust_list"];
+
 /// What a report says instead of the frames of that runtime.
 pub(super) const GO_RUNTIME: &str = "Go's runtime";
 
@@ -202,8 +205,10 @@ fn describe(Overtaker { thread, calls, change, .. }: &Overtaker) -> String {
         let [old, new] = [old, new].map(number);
         actions.push(format!("changed the value that it was about to use from {old} to {new}"));
     }
+    let calls = calls.iter().copied().filter(|call| !CALLS_OF_NEW_THREADS.contains(call));
+    let calls = Vec::from_iter(calls.take(MAX_CALLS));
     if !calls.is_empty() {
-        actions.push(format!("called {}", calls[..calls.len().min(MAX_CALLS)].join(", ")));
+        actions.push(format!("called {}", calls.join(", ")));
     }
     if actions.is_empty() {
         thread.clone()

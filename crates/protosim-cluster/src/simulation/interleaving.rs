@@ -83,10 +83,8 @@ pub(super) fn part(node: &Node) -> Option<Part> {
             text += &format!(", and then {} more", others.len());
         }
         let steps = abridged(&burst.steps, MAX_STEPS);
-        let mut lines: Vec<_> = steps.map(|step| step.map(|step| line(kernel, step))).collect();
-        lines.dedup();
-        let details = lines.into_iter().map(|line| line.unwrap_or_else(|| "...".to_owned()));
-        items.push(ListItem { text, details: details.collect() });
+        let details = lines(steps.map(|step| step.map(|step| (step, frame(kernel, step)))));
+        items.push(ListItem { text, details });
     }
     let title = format!("The interleaving on {}:", node.supervisor().config.name);
     Some(Part::List { title: Some(title), items })
@@ -156,7 +154,45 @@ fn abridged<T>(items: &[T], limit: usize) -> impl Iterator<Item = Option<&T>> {
     head.iter().map(Some).chain(gap).chain(rest[omitted..].iter().map(Some))
 }
 
-fn line(kernel: &Machine, step: &ThreadStep) -> String {
+/// Describes the steps of a burst, each with its frame. `None` stands for omitted steps.
+///
+/// Python reports each line that it passes, so the lines of one function share an entry.
+fn lines<'a>(steps: impl Iterator<Item = Option<(&'a ThreadStep, String)>>) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    // The frame of the previous step, if that step has only passed a line.
+    let mut passed: Option<String> = None;
+    for step in steps {
+        let previous = passed.take().unwrap_or_default();
+        let Some((step, frame)) = step else {
+            lines.push("...".to_owned());
+            continue;
+        };
+        let only_passes = step.action == ThreadAction::Passes && step.variable.is_none();
+        if step.action == ThreadAction::IsPreempted && frame == previous {
+            lines.push("is preempted there".to_owned());
+        } else if only_passes && let Some(number) = line_in_same_function(&frame, &previous) {
+            if frame != previous {
+                let last = lines.last_mut().expect("the previous step has a line");
+                *last = format!("{}, {number})", last.trim_end_matches(')'));
+            }
+        } else {
+            lines.push(line(step, &frame));
+        }
+        passed = only_passes.then_some(frame);
+    }
+    lines.dedup();
+    lines
+}
+
+/// The line number in a `frame` such as `add (shop.py:12)`, if the `other` frame differs in no more.
+fn line_in_same_function<'a>(frame: &'a str, other: &str) -> Option<&'a str> {
+    let (function, number) = frame.strip_suffix(')')?.rsplit_once(':')?;
+    let is_number = number.parse::<u32>().is_ok();
+    (is_number && other.rsplit_once(':')?.0 == function).then_some(number)
+}
+
+/// The frame that says best where a step has happened.
+fn frame(kernel: &Machine, step: &ThreadStep) -> String {
     let mut frames = kernel.describe(&step.stack);
     // The user's code may be many frames away from a system call.
     if !step.script.is_empty()
@@ -166,8 +202,10 @@ fn line(kernel: &Machine, step: &ThreadStep) -> String {
     }
     let frame =
         if held::is_in_go_runtime(&frames) { held::GO_RUNTIME } else { most_telling(&frames) };
-    let frame = without_directory(frame);
+    without_directory(frame)
+}
 
+fn line(step: &ThreadStep, frame: &str) -> String {
     let object =
         step.variable.as_ref().map_or_else(|| "memory".to_owned(), |name| format!("`{name}`"));
     match step.action {
@@ -177,7 +215,7 @@ fn line(kernel: &Machine, step: &ThreadStep) -> String {
         ThreadAction::Reads(None) => format!("{frame} reads {object}"),
         ThreadAction::Writes => format!("{frame} writes {object}"),
         ThreadAction::Passes if step.variable.is_some() => format!("{frame} uses {object}"),
-        ThreadAction::Passes => frame,
+        ThreadAction::Passes => frame.to_owned(),
         ThreadAction::IsPreempted => format!("is preempted in {frame}"),
         ThreadAction::IsHeld => format!("is held in {frame}"),
         ThreadAction::Waits(call) => format!("{frame} blocks in `{call}`"),
@@ -197,4 +235,34 @@ fn most_telling(frames: &[String]) -> &str {
 fn without_directory(frame: &str) -> String {
     let Some((function, path)) = frame.rsplit_once(" (") else { return frame.to_owned() };
     format!("{function} ({}", path.rsplit('/').next().unwrap_or(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_that_a_thread_passes_in_one_function_share_an_entry() {
+        let steps = [
+            (ThreadAction::Passes, "add (a.py:12)"),
+            (ThreadAction::Passes, "add (a.py:12)"),
+            (ThreadAction::Passes, "add (a.py:13)"),
+            (ThreadAction::Passes, "log (a.py:4)"),
+            (ThreadAction::Writes, "log (a.py:5)"),
+            (ThreadAction::Passes, "log (a.py:6)"),
+            (ThreadAction::IsPreempted, "log (a.py:6)"),
+        ];
+        let steps = steps.map(|(action, frame)| {
+            (ThreadStep { action, variable: None, stack: Vec::new(), script: Vec::new() }, frame)
+        });
+        let expected = [
+            "add (a.py:12, 13)",
+            "log (a.py:4)",
+            "log (a.py:5) writes memory",
+            "log (a.py:6)",
+            "is preempted there",
+        ];
+        let described = steps.iter().map(|(step, frame)| Some((step, (*frame).to_owned())));
+        assert_eq!(lines(described), expected);
+    }
 }

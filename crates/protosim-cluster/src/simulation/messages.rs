@@ -11,6 +11,7 @@ use protosim_engine::run::{ListItem, Part};
 use protosim_kernel::{Fate, LoggedMessage, NetworkFaultKind};
 
 use crate::config::Config;
+use crate::dns;
 use crate::machine::Node;
 
 /// The messages around the last fault on the machine of a test command, and its last ones.
@@ -22,12 +23,16 @@ pub(super) fn part(node: &Node, config: &Config) -> Option<Part> {
     // The earlier ones belong to the start of the test runner.
     let start = node.machine.uptime.saturating_sub(node.machine.now);
     messages.retain(|message| message.at >= start);
+    // A test that has only looked up a name has no nodes.
+    if messages.iter().all(|message| [message.from.port(), message.to.port()].contains(&dns::PORT))
+    {
+        return None;
+    }
 
     let services =
         config.servers().iter().filter_map(|server| Some((server.published_port?, &*server.name)));
     let items = items(&messages, start, &Vec::from_iter(services));
-    (!items.is_empty())
-        .then(|| Part::List { title: Some("The messages on the network:".to_owned()), items })
+    Some(Part::List { title: Some("The messages on the network:".to_owned()), items })
 }
 
 fn items(messages: &[LoggedMessage], start: u64, services: &[(u16, &str)]) -> Vec<ListItem> {

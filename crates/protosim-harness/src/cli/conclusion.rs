@@ -59,7 +59,7 @@ pub struct ConclusionArgs {
     /// The output format.
     #[command(flatten)]
     pub output: Output,
-    /// Show all counters.
+    /// Show all counters, and all the evidence of each failure.
     #[arg(short, long)]
     pub verbose: bool,
 }
@@ -259,7 +259,7 @@ impl Conclusion<'_> {
         &self,
         failure: &Failure,
         due: usize,
-        note: &str,
+        cause: &str,
         record: &mut FindingRecord,
     ) -> String {
         let Self { system, budget, .. } = *self;
@@ -273,7 +273,7 @@ impl Conclusion<'_> {
         } else {
             budget.shrink_limit(due as u64, system.has_costly_runs())
         };
-        let report = || self.report_with_limit(failure, limit, note, record);
+        let report = || self.report_with_limit(failure, limit, cause, record);
         deadline::enforce(&system.cancellation, Runs::All, is_over, report)
     }
 
@@ -347,32 +347,36 @@ impl Conclusion<'_> {
     }
 
     /// Shrinks and explains a failure, and adds its report to `record`. Returns that report for a
-    /// terminal, with `note` at its end. `--shrink-limit` takes precedence over `default_limit`.
+    /// terminal, with the rows about its `cause`. `--shrink-limit` overrides `default_limit`.
     pub fn report(
         &self,
         failure: &Failure,
         default_limit: Span,
-        note: &str,
+        cause: &str,
         record: &mut FindingRecord,
     ) -> String {
         let default_limit = if self.is_slice { Span::ZERO } else { default_limit };
         let limit = self.args.shrink_limit.unwrap_or(default_limit);
-        self.report_with_limit(failure, limit, note, record)
+        self.report_with_limit(failure, limit, cause, record)
     }
 
     fn report_with_limit(
         &self,
         failure: &Failure,
         limit: Span,
-        note: &str,
+        cause: &str,
         record: &mut FindingRecord,
     ) -> String {
         let _meter = ThreadMeter::start(self.system, Purpose::Explain);
         // Zero turns off only the shrinking.
         let enforced = if limit.is_zero() { DEFAULT_SHRINK_LIMIT } else { limit };
         let mut report = limit_trials(self.system, enforced, || self.explain(failure, limit));
-        report.note += note;
-        let text = report.text(0, Palette::Ansi);
+        cause.clone_into(&mut report.context.cause);
+        let text = if self.args.verbose {
+            report.text(0, Palette::Ansi)
+        } else {
+            report.one_screen(Palette::Ansi)
+        };
 
         let finding = report.outcome.finding().unwrap_or(&failure.finding);
         record.message = MessageRecord::of(self.system, finding, report.outcome.replicas);
@@ -389,13 +393,13 @@ impl Conclusion<'_> {
         &self,
         failure: &Failure,
         limit: Span,
-        note: &str,
+        cause: &str,
         record: &mut FindingRecord,
     ) -> String {
         let stopwatch = Stopwatch::start();
         let is_over = || stopwatch.ns() >= limit.as_ns();
         deadline::enforce(&self.system.cancellation, Runs::All, &is_over, || {
-            self.report(failure, Span::ZERO, note, record)
+            self.report(failure, Span::ZERO, cause, record)
         })
     }
 
@@ -437,11 +441,11 @@ impl Conclusion<'_> {
         if !is_minimal && limit > Span::ZERO && !is_interrupted() {
             let run = format::run(failure.seed, failure.is_branch);
             let property = failure.finding.property;
-            let work = match &failure.finding.test {
-                Some(test) if system.tested_command.is_some() => {
-                    format!("looking for a simpler way to fail {test}")
-                }
-                Some(_) | None => format!("{run} violates {property}: shrinking it"),
+            let work = if system.tested_command.is_some() {
+                let test = failure.finding.test.as_deref().unwrap_or("the command");
+                format!("looking for a simpler way to fail {test}")
+            } else {
+                format!("{run} violates {property}: shrinking it")
             };
             print_diagnostic(&format!("{work} for up to {limit}, or until Ctrl-C"));
             let stopwatch = Stopwatch::start();

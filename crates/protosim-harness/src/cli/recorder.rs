@@ -446,10 +446,13 @@ impl<'a, E: Extension> Recorder<'a, E> {
         } else {
             system.by_seed(seed, &settings.of(seed))
         };
+        let result = match system.tested_command {
+            Some(_) => "fails".to_owned(),
+            None => format!("violates {}", finding.property),
+        };
         let mut text = format!(
-            "found: {} violates {}\n  {}\n  {command}",
+            "found: {} {result}\n  {}\n  {command}",
             outcome.name(),
-            finding.property,
             Explanation::brief(system, &outcome).title,
         );
         // The run is announced only once, so its other properties would be easy to overlook.

@@ -22,6 +22,8 @@ pub struct Additions {
     pub searched: Option<Vec<Row>>,
     /// Further rows about what was searched.
     pub notes: Vec<Row>,
+    /// Rows that say what a pass is worth. Unless the search passes, a terminal needs `-v` for them.
+    pub details: Vec<Row>,
     /// The rows about failures at the end of the summary.
     pub results: Vec<Row>,
     /// The signatures that those rows describe, and that need no row of their own.
@@ -38,6 +40,9 @@ pub struct Additions {
     pub needs_no_effects: bool,
     /// Whether the seeds take turns among strategies, so that a short sweep says little.
     pub has_strategies: bool,
+    /// Whether the runs are those of a test command. Its user cannot act on the simulated time or on
+    /// the slowest seed, and would take a count of verdicts for one of tests.
+    pub is_about_tests: bool,
     /// A further section of the web page.
     pub table: Option<Table>,
     /// Further fields of the JSON record.

@@ -99,12 +99,18 @@ fn fault_rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
     }
 
     let share = format!("{} of {}", count(effects.effective_runs), counted(runs, "run"));
-    let mut rows = if effects.schedule_runs > 0 && effects.fault_runs == 0 {
+    let has_only_schedules = effects.schedule_runs > 0 && effects.fault_runs == 0;
+    let mut rows = if has_only_schedules {
         vec![("schedules", format!("changed in {share}"))]
     } else {
         vec![("faults", format!("hit work in {share}"))]
     };
-    rows.extend(table("machines", &effects.machines, is_verbose));
+    // The table would only repeat that the schedules of the one machine have changed.
+    let is_repetition =
+        has_only_schedules && effects.effective_runs > 0 && effects.machines.len() == 1;
+    if is_verbose || !is_repetition {
+        rows.extend(table("machines", &effects.machines, is_verbose));
+    }
     rows.extend(table("connections", &effects.connections, is_verbose));
     let missing = effects.missing_kinds();
     if !missing.is_empty() {

@@ -2,8 +2,9 @@
 //! commands to copy.
 //!
 //! Commands and tests print [`run`] for a single run, [`unmet`] for a regression, and [`sweep()`]
-//! for a summary.
+//! for a summary. A search may have several failures, so it prints [`one_screen`] for each.
 
+mod brief;
 mod sweep;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,9 @@ pub const HOST_CHANGED_HINT: &str = "run it again when the build or the installa
 
 /// The width of a line without its indentation, if its parts are short enough.
 const COLUMNS: usize = 96;
+
+/// The height of a typical terminal.
+const SCREEN_LINES: usize = 40;
 
 /// How many next steps a terminal shows. Records and web pages have all of them.
 const NEXT_STEPS_SHOWN: usize = 3;
@@ -132,6 +136,8 @@ fn fault_counts(faults: &FaultCounts) -> String {
 pub struct FailureContext {
     /// The events that led to it.
     pub explanation: Explanation,
+    /// Rows about the cause and its remedy, if the command has established them itself.
+    pub cause: String,
     /// What the user can do next, the most useful step first.
     pub next_steps: Vec<NextStep>,
 }
@@ -177,16 +183,69 @@ pub fn run(
     context: &FailureContext,
     palette: Palette,
 ) -> String {
+    if outcome.verdict == Verdict::Pass {
+        return passed(system, outcome, wall_ns, palette);
+    }
+    let mut text = opening(system, outcome, context, palette);
+    text += &paragraph(&findings(system, outcome));
+    if !context.explanation.has_only_thread_faults {
+        text += &paragraph(&explanation(&context.explanation, palette).join("\n"));
+    } else if context.explanation.passing.is_some() && context.cause.is_empty() {
+        text += &paragraph("The test passes with another thread schedule.");
+    }
+    text + &closing(outcome, context)
+}
+
+/// The report of a failure for one screen, of which the caller needs `other_lines` itself.
+///
+/// Only the reports of programs are shortened. That of a state machine consists mostly of the
+/// events that led to the failure, and says little without them.
+#[must_use]
+pub fn one_screen(
+    system: &System,
+    outcome: &Outcome,
+    context: &FailureContext,
+    other_lines: usize,
+    palette: Palette,
+) -> String {
+    let whole = run(system, outcome, 0, context, palette);
+    let room = SCREEN_LINES.saturating_sub(other_lines);
+    let Some(finding) = outcome.finding() else { return whole };
+    if outcome.programs.is_none() || whole.lines().count() <= room {
+        return whole;
+    }
+
+    let opening = opening(system, outcome, context, palette);
+    let mut rest = String::new();
+    for other in &outcome.further {
+        let headline = system.readable(&other.message, outcome.replicas).headline;
+        rest += &paragraph(&format!("{}\n{headline}", also_violated(other)));
+    }
+    rest += &closing(outcome, context);
+    rest += &row("more", "a replay prints all the evidence, and so does -v");
+
+    // The message follows an empty line.
+    let used = opening.lines().count() + rest.lines().count() + 1;
+    let message = system.readable(&finding.message, outcome.replicas);
+    opening + &paragraph(&brief::text(&message, room.saturating_sub(used))) + &rest
+}
+
+/// The first line of the report of a run that has not passed, and the likely cause.
+fn opening(
+    system: &System,
+    outcome: &Outcome,
+    context: &FailureContext,
+    palette: Palette,
+) -> String {
     let name = outcome.name();
     let mut text = match &outcome.verdict {
-        Verdict::Pass => return passed(system, outcome, wall_ns, palette),
+        Verdict::Pass => String::new(),
         Verdict::Unknown(reason) => {
             format!("{}  {name}  no verdict: {reason}\n", palette.verdict(Tone::Warning, "UNKNOWN"))
         }
         // The user of a test command did not choose the simulated time, and never sees an event.
         Verdict::Fail(finding) if system.tested_command.is_some() => {
-            let subject = finding.test.as_deref().unwrap_or(finding.property);
-            format!("{}  {name}  {subject}\n", palette.verdict(Tone::Alarm, "FAIL"))
+            format!("{}  {name}  {}\n", palette.verdict(Tone::Alarm, "FAIL"), test_subject(finding))
         }
         Verdict::Fail(finding) => format!(
             "{}  {name}  {}  after {} of virtual time, {}\n",
@@ -197,21 +256,27 @@ pub fn run(
         ),
     };
 
-    if context.explanation.has_only_thread_faults {
-        text += &paragraph(&findings(system, outcome));
-        if context.explanation.passing.is_some() {
-            text += &paragraph("The test passes with another thread schedule.");
-        }
-    } else {
-        let suspects = context.explanation.suspects.iter();
-        let suspects = Vec::from_iter(suspects.flat_map(|cause| cause_lines(cause, palette)));
-        if !suspects.is_empty() {
-            text += &paragraph(&format!("Likely cause\n{}", suspects.join("\n")));
-        }
-        text += &paragraph(&findings(system, outcome));
-        text += &paragraph(&explanation(&context.explanation, palette).join("\n"));
+    let Explanation { suspects, has_only_thread_faults, .. } = &context.explanation;
+    if !suspects.is_empty() && !has_only_thread_faults {
+        let lines = Vec::from_iter(suspects.iter().flat_map(|cause| cause_lines(cause, palette)));
+        text += &paragraph(&format!("Likely cause\n{}", lines.join("\n")));
     }
-    text += &format!("\n{}", not_simulated(outcome));
+    text
+}
+
+/// What has failed under a test command. Its user has never seen the properties of a cluster.
+fn test_subject(finding: &Finding) -> &str {
+    match (&finding.test, finding.property) {
+        (Some(test), _) => test,
+        (None, "no-crash") => "crash",
+        (None, "requests-answered") => "hang",
+        (None, property) => property,
+    }
+}
+
+/// The rows at the end of the report of a run that has not passed.
+fn closing(outcome: &Outcome, context: &FailureContext) -> String {
+    let mut text = format!("\n{}{}", context.cause, not_simulated(outcome));
     for NextStep { label, command, advice } in context.next_steps.iter().take(NEXT_STEPS_SHOWN) {
         text += &row(label, advice.as_ref().unwrap_or(command));
     }
@@ -225,11 +290,13 @@ pub fn findings(system: &System, outcome: &Outcome) -> String {
         |finding: &Finding| system.readable(&finding.message, outcome.replicas).to_string();
     let mut text = outcome.finding().map(message).unwrap_or_default();
     for finding in &outcome.further {
-        let property = finding.property;
-        let at = time(finding.at);
-        text += &format!("\n\nAlso violated: {property}, at {at}\n{}", message(finding));
+        text += &format!("\n\n{}\n{}", also_violated(finding), message(finding));
     }
     text
+}
+
+fn also_violated(finding: &Finding) -> String {
+    format!("Also violated: {}, at {}", finding.property, time(finding.at))
 }
 
 /// The text indented, after an empty line. An empty text stays empty.

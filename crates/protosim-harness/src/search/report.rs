@@ -125,7 +125,7 @@ impl<'a> Report<'a> {
         outcome: Outcome,
     ) -> Self {
         let explanation = Explanation::of(&system.reusing(), &scenario, &outcome);
-        let context = FailureContext { explanation, next_steps: Vec::new() };
+        let context = FailureContext { explanation, ..FailureContext::default() };
         Self { system, launcher, scenario, outcome, context, note: String::new() }
     }
 
@@ -133,7 +133,7 @@ impl<'a> Report<'a> {
     #[must_use]
     pub fn unexplained(system: &'a System, scenario: Scenario, outcome: Outcome) -> Self {
         let explanation = Explanation::brief(system, &outcome);
-        let context = FailureContext { explanation, next_steps: Vec::new() };
+        let context = FailureContext { explanation, ..FailureContext::default() };
         let note = "  Replay this run to see what led to its failure.\n".to_owned();
         Self { system, launcher: system, scenario, outcome, context, note }
     }
@@ -169,7 +169,7 @@ impl<'a> Report<'a> {
             note += &text::row("also seen", &format!("{name}, {}", counted(*times, "time")));
         }
         let Shrunk { scenario, outcome, explanation, .. } = shrunk.clone();
-        let context = FailureContext { explanation, next_steps: Vec::new() };
+        let context = FailureContext { explanation, ..FailureContext::default() };
         Self { system, launcher, scenario, outcome, context, note }
     }
 
@@ -212,7 +212,18 @@ impl<'a> Report<'a> {
     /// The report for people. A wall time of zero is left out.
     #[must_use]
     pub fn text(&self, wall_ns: u64, palette: Palette) -> String {
-        let text = text::run(self.system, &self.outcome, wall_ns, &self.context, palette);
+        self.with_note(text::run(self.system, &self.outcome, wall_ns, &self.context, palette))
+    }
+
+    /// As [`Self::text`], without the evidence that does not fit on one screen.
+    #[must_use]
+    pub fn one_screen(&self, palette: Palette) -> String {
+        // The note follows an empty line.
+        let lines = self.note.lines().count() + 1;
+        self.with_note(text::one_screen(self.system, &self.outcome, &self.context, lines, palette))
+    }
+
+    fn with_note(&self, text: String) -> String {
         if self.note.is_empty() { text } else { format!("{text}\n{}", self.note) }
     }
 

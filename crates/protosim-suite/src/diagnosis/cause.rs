@@ -122,7 +122,9 @@ impl CauseClass {
             Self::Unknown => {
                 "Replay the failure. If the experiments were too slow, raise --shrink-limit."
             }
-            Self::Race => "Guard the shared state with a lock, or wait for the other thread.",
+            Self::Race => {
+                "Enforce the order that the code assumes: take a lock, or wait for the other side."
+            }
             Self::Hang => {
                 "For a deadlock, take locks in one order. Otherwise, see why the wait never ends."
             }

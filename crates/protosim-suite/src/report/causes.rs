@@ -1,6 +1,5 @@
 //! Describes the cause of one failure, and what a search has varied.
 
-use protosim_cluster::suite::TEST_ORDER;
 use protosim_engine::format::count;
 use protosim_harness::report::effects::Row;
 use protosim_harness::report::text::row;
@@ -14,7 +13,7 @@ pub(super) const CUT_SHORT: &str =
     "the experiments ran out of time, so some conditions may be unnecessary (see --shrink-limit)";
 
 /// The lines about its cause in the report of a failure.
-pub(super) fn note(cause: &Cause) -> String {
+pub(super) fn rows(cause: &Cause) -> String {
     let mut text = row("cause", &format!("{}: {}", cause.class.name(), cause.condition));
     if cause.is_cut_short {
         text += &row("", CUT_SHORT);
@@ -25,18 +24,12 @@ pub(super) fn note(cause: &Cause) -> String {
     text + &row("remedy", cause.class.remedy())
 }
 
-/// In how many runs each thing was varied, and whether the order of the tests was not.
+/// In how many runs each thing was varied.
 pub(super) fn varied(summary: &TestSummary) -> Vec<Row> {
     let each = summary.varied.iter().map(|(name, runs)| format!("{name} {}", count(*runs)));
     let mut rows = Vec::new();
     for line in Vec::from_iter(each).chunks(VARIED_PER_LINE) {
         rows.push((if rows.is_empty() { "runs varied" } else { "" }, line.join(" · ")));
-    }
-    if summary.whole_suite_runs > 0
-        && summary.lists_tests()
-        && !summary.varied.contains_key(TEST_ORDER)
-    {
-        rows.push(("test order", "not varied".to_owned()));
     }
     rows
 }

@@ -64,17 +64,17 @@ pub(super) fn report(
                 FURTHER_TEST_LIMIT
             };
             reports += 1;
-            let note = summary.cause_of_failure(failure).map(causes::note).unwrap_or_default();
+            let cause = summary.cause_of_failure(failure).map(causes::rows).unwrap_or_default();
             let is_of_suite = failure.seed.number() < TestProfile::SEEDS;
             let report = if !results.has_command {
-                conclusion.report_in_turn(failure, due, &note, &mut entry.record)
+                conclusion.report_in_turn(failure, due, &cause, &mut entry.record)
             } else if is_quick && is_of_suite && is_slow(summary) {
-                conclusion.report_within(failure, limit, &note, &mut entry.record)
+                conclusion.report_within(failure, limit, &cause, &mut entry.record)
             } else {
                 if !is_quick {
                     conclusion.announce(failure);
                 }
-                conclusion.report(failure, limit, &note, &mut entry.record)
+                conclusion.report(failure, limit, &cause, &mut entry.record)
             };
             let text = shown.add(entry.signature, &entry.record.message.description);
             conclusion.args.output.print_text(&format!("{}\n", text.unwrap_or(report)))?;

@@ -19,7 +19,7 @@ use std::path::Path;
 
 use clap::ValueEnum as _;
 use protosim_cluster::Cluster;
-use protosim_cluster::suite::UnattachedPlugin;
+use protosim_cluster::suite::{TEST_ORDER, UnattachedPlugin};
 use protosim_engine::format::count;
 use protosim_engine::run::Outcome;
 use protosim_harness::cli::junit::Test;
@@ -93,14 +93,19 @@ impl SuiteResults {
         class == Some(CauseClass::RunnerTimeout) && self.is_warning(signature)
     }
 
-    /// What the search has varied, and what it has left out.
+    /// What the search has left out.
     fn notes(&self, runs: &Summary, context: &SweepContext) -> Vec<Row> {
         let summary = &self.summary;
         let mut rows = Vec::new();
         if context.is_pass(runs) {
             rows.extend(test_table::forecast(summary, context.wall_ns, search_time(context)));
         }
-        rows.extend(causes::varied(summary));
+        if summary.whole_suite_runs > 0
+            && summary.lists_tests()
+            && !summary.varied.contains_key(TEST_ORDER)
+        {
+            rows.push(("test order", "not varied".to_owned()));
+        }
         if self.has_unknown_runner && runs.effects.experiments.runs == 0 {
             let text = "not recognized, so the whole command was searched as one test";
             rows.push(("test runner", text.to_owned()));
@@ -213,6 +218,9 @@ impl Extension for SuiteResults {
         context.additions.warning_count = verdicts::warning_count(self, runs, context);
 
         let additions = &mut context.additions;
+        additions.is_about_tests = self.has_command;
+        additions.details = Vec::from_iter(test_table::batches(summary));
+        additions.details.extend(causes::varied(summary));
         additions.listed = summary.causes().map(|(signature, _)| signature).collect();
         if summary.lists_tests() || self.has_unknown_runner {
             additions.listed.extend(summary.tests_by_signature.keys());

@@ -146,8 +146,10 @@ pub(super) fn rows(summary: &TestSummary, is_verbose: bool) -> Vec<Row> {
             each += " each";
         }
         if least < most {
-            let median = count(schedules[schedules.len() / 2]);
-            each = format!("{} to {each} (median {median})", count(*least));
+            each = format!("{} to {each}", count(*least));
+            if schedules.len() > 2 {
+                each += &format!(" (median {})", count(schedules[schedules.len() / 2]));
+            }
         }
         rows.push(("searched", format!("{tests}, with {each}")));
     }
@@ -181,13 +183,16 @@ pub(super) fn rows(summary: &TestSummary, is_verbose: bool) -> Vec<Row> {
     rows
 }
 
-/// The runs with more than one test.
+/// The number of runs that several tests have shared, each under its own schedule.
+pub(super) fn batches(summary: &TestSummary) -> Option<Row> {
+    let runs = counted(summary.batches, "run");
+    (summary.batches > 0)
+        .then(|| ("batches", format!("{runs} of several tests each, in other orders")))
+}
+
+/// The runs in which tests could disturb each other.
 fn shared_runs(summary: &TestSummary) -> Vec<Row> {
     let mut rows = Vec::new();
-    if summary.batches > 0 {
-        let runs = counted(summary.batches, "run");
-        rows.push(("batches", format!("{runs} of several tests each, in other orders")));
-    }
     if summary.pairs.total > 0 {
         let pairs = counted(summary.pairs.total, "pair");
         let text = format!(

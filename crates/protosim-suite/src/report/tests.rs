@@ -109,7 +109,7 @@ fn cause_says_if_its_experiments_ran_out_of_time() {
         let cause = Cause { is_cut_short, ..cause(CauseClass::Order, &[]) };
         let mut searched = search_of(&["a"]);
         searched.add_with_cause(Run::new(2).fails("a"), cause.clone());
-        for text in [summary_text(&searched, &[]), causes::note(&cause)] {
+        for text in [summary_text(&searched, &[]), causes::rows(&cause)] {
             assert_eq!(text.contains("ran out of time"), is_cut_short, "{text}");
         }
     }

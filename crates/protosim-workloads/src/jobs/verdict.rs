@@ -123,7 +123,7 @@ impl Jobs {
             finding.message.extend(trail.timeline(jobs[0], &self.config));
             if let Some(state) = state_output(history, jobs[0]) {
                 let state = if state.trim().is_empty() { "(no output)" } else { state };
-                finding.message.extend([Part::prose("Its state"), Part::log(state.lines())]);
+                finding.message.extend([Part::prose("Its state:"), Part::log(state.lines())]);
             }
             finding.message.extend(self.hint(finding.property, jobs[0], trail).map(Part::prose));
             findings.push(finding);

@@ -59,7 +59,7 @@ impl Description {
         self.parts.iter_mut().flat_map(Part::strings_mut).for_each(edit);
     }
 
-    /// Edits the sentences and titles that the simulator has written, but no output, data or source code.
+    /// Edits the simulator's own sentences, titles and timeline sources, but no output, data or code.
     pub fn edit_narration(&mut self, mut edit: impl FnMut(&mut String)) {
         edit(&mut self.headline);
         for part in &mut self.parts {
@@ -70,6 +70,8 @@ impl Description {
                     .iter_mut()
                     .chain(items.iter_mut().map(|item| &mut item.text))
                     .for_each(&mut edit);
+            } else if let Part::Timeline { events, .. } = part {
+                events.iter_mut().filter_map(|event| event.source.as_mut()).for_each(&mut edit);
             }
         }
     }

@@ -68,6 +68,7 @@ pub fn run(
             "suspects": lines(suspects),
             "command": system.names().command,
             "scenario": scenario,
+            "tested_command": system.tested_command,
         })
     });
 

@@ -55,6 +55,7 @@ pub fn sweep(
         "verdict": searched.verdict.word(),
         "verdict_line": searched.line(&text::effort(summary, context), Palette::Plain),
         "subject": system.names().name,
+        "is_about_tests": context.additions.is_about_tests,
         "wall_ns": context.wall_ns,
         "jobs": context.jobs,
         "interrupted": context.is_interrupted,
@@ -74,7 +75,7 @@ pub fn sweep(
         "virtual_s": u64::try_from(summary.virtual_ns / 1_000_000_000).unwrap_or(u64::MAX),
         "regressions": context.regressions.as_ref().map(Regressions::text),
         // The labels and values that say which faults have hit work.
-        "tested": text::tested(summary, context),
+        "tested": ([text::tested(summary, context), context.additions.details.clone()].concat()),
         "table": table,
         // The rarest marks, and the number of seeds that reached them.
         "rarest": summary.rarest(8),

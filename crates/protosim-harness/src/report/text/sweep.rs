@@ -28,11 +28,16 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     let is_verbose = context.is_verbose;
     let mut text = String::new();
     let mut line = |label: &str, value: String| text += &format!("  {label:<14} {value}\n");
-    line("simulated", simulated(summary));
+    let is_about_tests = context.additions.is_about_tests;
+    let shows_simulator = is_verbose || !is_about_tests;
+    if shows_simulator {
+        line("simulated", simulated(summary));
+    }
     let are_known = summary.failures.keys().all(|signature| context.known.contains_key(signature));
     let known = if summary.failed > 0 && are_known { ", all with known failures" } else { "" };
     let [passed, failed, unknown] = [summary.passed, summary.failed, summary.unknown].map(count);
-    line("verdicts", format!("{passed} passed · {failed} failed{known} · {unknown} unknown"));
+    let label = if is_about_tests { "runs" } else { "verdicts" };
+    line(label, format!("{passed} passed · {failed} failed{known} · {unknown} unknown"));
     if summary.with_caveats > 0 {
         line(
             "caveats",
@@ -48,7 +53,11 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     if is_verbose && !summary.skipped.is_empty() {
         line("skipped", skipped(&summary.skipped));
     }
-    for (label, value) in tested(summary, context).into_iter().chain(reached(summary, is_verbose)) {
+    let mut searched = tested(summary, context);
+    if is_verbose || context.is_pass(summary) {
+        searched.extend(context.additions.details.clone());
+    }
+    for (label, value) in searched.into_iter().chain(reached(summary, is_verbose)) {
         line(label, value);
     }
     if let Some(regressions) = &context.regressions {
@@ -57,7 +66,7 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     for (label, value) in omissions(summary, context) {
         line(label, value);
     }
-    if let Some((ns, seed)) = summary.slowest.last() {
+    if shows_simulator && let Some((ns, seed)) = summary.slowest.last() {
         line("slowest", format!("seed {} in {}", seed.number(), wall(*ns)));
     }
     if is_verbose && let Some(costs) = CostsRecord::of(&context.costs, summary) {

@@ -52,7 +52,7 @@ function stopBar(run, diagram) {
   follow(diagram.cursor, run.programs.suspects[0]?.lane);
   const href = URL.createObjectURL(new Blob([run.programs.scenario], { type: "application/json" }));
   return make(
-    "div", { class: "stop" }, tool, "on", machine, code, warning, copyButton(() => code.textContent),
+    "div", { class: "stop" }, tool, !run.isTestWithoutServices && ["on", machine], code, warning, copyButton(() => code.textContent),
     make("a", { href, download: "scenario.json" }, replay ? "Save the scenario" : "Save scenario.json first"),
   );
 }

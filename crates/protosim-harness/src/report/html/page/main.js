@@ -34,13 +34,14 @@ function runPage(run) {
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", repaint);
   // A cluster that fails in its boot has no run to show.
   const hasRun = !run.programs || run.steps > 0;
+  const hasDiagram = hasRun && !run.isTestWithoutServices;
   return [
     header(run),
     summary(run, diagram),
-    hasRun && diagram.element,
-    hasRun && stateTable(run, diagram),
+    hasDiagram && diagram.element,
+    hasDiagram && stateTable(run, diagram),
     plot?.element,
-    run.programs && propertySection(run),
+    run.programs && !(run.isTestWithoutServices && run.finding) && propertySection(run),
     logSection(run, diagram),
     operationsSection(run, diagram),
     commands(run),

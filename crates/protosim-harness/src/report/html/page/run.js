@@ -59,6 +59,11 @@ class Run {
     this.moments = this.#moments();
   }
 
+  /** Whether this is the run of a test command without services. Its user has set up no cluster. */
+  get isTestWithoutServices() {
+    return Boolean(this.programs?.tested_command) && this.servers === 0;
+  }
+
   /** A time as people read it. */
   clock(time) {
     return moment(time);

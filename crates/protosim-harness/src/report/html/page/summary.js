@@ -11,11 +11,13 @@ function isAboutHistory(run) {
 function header(run) {
   const verdict = run.finding ? "FAIL" : run.unknown ? "UNKNOWN" : "PASS";
   const servers = `${counted(run.servers, run.programs ? "machine" : "server")}, ${counted(run.nodes.length - run.servers, "client")}`;
-  const facts = [run.subject, servers, run.virtual_ns && `${span(run.virtual_ns)} of virtual time`, run.steps && counted(run.steps, "event")];
+  const figures = [servers, run.virtual_ns && `${span(run.virtual_ns)} of virtual time`, run.steps && counted(run.steps, "event")];
+  const facts = run.isTestWithoutServices ? [run.subject] : [run.subject, ...figures];
+  const name = run.isTestWithoutServices ? shorten(run.programs.tested_command, 80) : run.finding && propertyName(run.finding);
   return make(
     "header", {},
     make("span", { class: `verdict ${verdict.toLowerCase()}` }, verdict),
-    make("strong", {}, run.finding && propertyName(run.finding)),
+    make("strong", {}, name),
     make("span", { class: "facts" }, facts.filter(Boolean).join(" · ")),
     make("button", { class: "theme", title: "Light or dark", click: changeTheme }, "◐"),
   );

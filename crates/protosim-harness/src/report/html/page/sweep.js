@@ -6,7 +6,7 @@ function sweepPage(data) {
   const rate = perSecond < 10 ? `${count(perSecond * 60)} ${data.unit}s/min` : `${count(perSecond)} ${data.unit}s/s`;
   // Joined sweeps had threads of their own.
   const speed = data.jobs === 0 ? "of all sweeps" : `on ${counted(data.jobs, "thread")} · ${rate}`;
-  const facts = `${data.subject} sweep · ${counted(data.seeds, data.unit)} in ${span(data.wall_ns)} ${speed}`;
+  const facts = `${data.subject} ${data.is_about_tests ? "test" : "sweep"} · ${counted(data.seeds, data.unit)} in ${span(data.wall_ns)} ${speed}`;
   return [
     make(
       "header", {}, make("span", { class: `verdict ${verdict === "PASS" ? "pass" : verdict === "FAIL" ? "fail" : "unknown"}` }, verdict),
@@ -16,8 +16,8 @@ function sweepPage(data) {
     figures(data),
     make("section", {}, make("h2", {}, "What was tested"), make("p", {}, data.verdict_line), data.tested.length > 0 && tested(data.tested)),
     data.growth.length > 0 && make("section", {}, make("h2", {}, "Abstract states over time"), data.growth.map(growth)),
-    data.groups.length > 0 && make("section", { class: "groups" }, make("h2", {}, "Failures by signature"), data.groups.map((group) => failureGroup(group, data))),
     data.table && make("section", { class: "added-table" }, make("h2", {}, data.table.title), addedTable(data.table)),
+    data.groups.length > 0 && make("section", { class: "groups" }, make("h2", {}, "Failures by signature"), data.groups.map((group) => failureGroup(group, data))),
     data.unknown.length > 0 && make("section", {}, make("h2", {}, "Seeds without a verdict"), data.unknown.map(([seed, budget, command]) => make("p", {}, `seed ${seed}: ${budget} `, command && copyButton(command)))),
     make(
       "div", { class: "columns" },
@@ -31,10 +31,15 @@ function sweepPage(data) {
 function figures(data) {
   const hours = data.virtual_s / 3600;
   const time = hours >= 48 ? `${count(hours / 24)} days` : hours >= 1 ? `${hours.toFixed(1)} h` : `${count(data.virtual_s)} s`;
-  const entries = [
-    ["passed", count(data.passed)], ["failed", count(data.failed)], ["unknown", count(data.unknown_count)],
+  const simulated = [
     ["virtual time", time], ["events", count(data.events)], ["messages", count(data.messages)],
     ["requests", count(data.requests)], data.view_changes > 0 && ["leader changes", count(data.view_changes)],
+  ];
+  // A reader could take these for numbers of tests.
+  const unit = data.is_about_tests ? " runs" : "";
+  const entries = [
+    [`passed${unit}`, count(data.passed)], [`failed${unit}`, count(data.failed)], ["unknown", count(data.unknown_count)],
+    ...(data.is_about_tests ? [] : simulated),
     data.regressions && ["regressions", data.regressions],
   ].filter(Boolean);
   return make("section", { class: "figures" }, entries.map(([name, value]) => make("div", {}, make("span", {}, name), make("b", {}, value))));
