@@ -52,7 +52,7 @@ fn all_writers_of_a_server_are_held_at_their_second_store() {
          workload.suite.command = 'sleep 5'",
     );
     project
-        .run("sweep --only-faults stall --seeds 0..300 --max-failures 1 --jobs 1")
+        .run("sweep -v --only-faults stall --seeds 0..300 --max-failures 1 --jobs 1")
         .has(exit::CRASH, &["all that follow it", "is held in publish (test.c:33)"]);
 }
 
