@@ -3,15 +3,16 @@
 //!
 //! A replica never overwrites an entry that it knows to be committed. Entries are replaced only by
 //! the log of a new view, which is compared by checksums, or by a fetched checkpoint, which is
-//! compared by its [`Timelines`]. If either contradicts the replica, it halts with
-//! [`Halt::Forked`].
+//! compared by its [`Timelines`]. If either contradicts the replica, it refuses them, and one side
+//! halts with [`Halt::Forked`].
 //!
 //! Promises and logs of views carry their last timelines too. That only decides which side halts:
 //! a replica that returns should not take down those that serve clients, even if its view is later.
 
-use super::Replica;
-use crate::io::{Effects, Halt, Status};
+use super::{Replica, ignore};
+use crate::io::{Effects, Halt, Ignored, Status};
 use crate::message::{Command, Message};
+use crate::number::ReplicaIndex;
 use crate::state_machine::StateMachine;
 use crate::timeline::Timelines;
 
@@ -56,20 +57,40 @@ impl<S: StateMachine> Replica<S> {
         if !self.timelines.contradicts(timelines) {
             return false;
         }
-        let is_working = self.status() == Status::Normal
-            && !self.primary.has_stepped_down
-            && !self.suspects_primary();
-        // The side that serves clients may just be changing its view.
-        let may_work_again = self.status() == Status::ViewChange
-            && self.now.since(self.view_change_began)
-                < self.configuration.timeouts.abandon_view_change;
         // This reply has no nonce, so two primaries don't answer each other forever.
         let is_asked = matches!(&message.command, Command::StartView(it) if it.nonce.is_some());
-        if is_from_primary && (!is_working && !may_work_again || message.view == self.view()) {
+        if is_from_primary && (!self.may_serve_clients() || message.view == self.view()) {
             self.halt(Halt::Forked, effects);
-        } else if (!is_from_primary || is_asked) && self.is_primary() && is_working {
+        } else if (!is_from_primary || is_asked) && self.is_primary() && self.has_working_view() {
             self.send_start_view(message.from, None, effects);
         }
         true
+    }
+
+    /// Handles a fetched checkpoint that contradicts committed entries. The replica halts if that
+    /// comes from its own primary, or if it has no working view and no recent view change. Any other
+    /// `source` may be the replica that returns, and may only have replied to an old request.
+    pub(super) fn refuse_forked_checkpoint(&mut self, source: ReplicaIndex, effects: &mut Effects) {
+        if source == self.configuration.primary(self.view()) || !self.may_serve_clients() {
+            self.halt(Halt::Forked, effects);
+        } else {
+            self.log_source = None;
+            ignore(source, Ignored::Forked, effects);
+        }
+    }
+
+    fn has_working_view(&self) -> bool {
+        self.status() == Status::Normal
+            && !self.primary.has_stepped_down
+            && !self.suspects_primary()
+    }
+
+    /// Whether this replica seems to be on the side of a fork that serves clients. That side may
+    /// just be changing its view.
+    fn may_serve_clients(&self) -> bool {
+        let is_in_recent_view_change = self.status() == Status::ViewChange
+            && self.now.since(self.view_change_began)
+                < self.configuration.timeouts.abandon_view_change;
+        self.has_working_view() || is_in_recent_view_change
     }
 }

@@ -469,7 +469,7 @@ impl<S: StateMachine> Replica<S> {
         }
         let Some(checkpoint) = transfer.checkpoint.and_then(Incomplete::finish) else { return };
         if self.timelines.contradicts(&checkpoint.timelines()) {
-            self.halt(Halt::Forked, effects);
+            self.refuse_forked_checkpoint(transfer.source, effects);
         } else {
             self.write_checkpoint(checkpoint, Origin::Fetched, effects);
         }
