@@ -47,8 +47,8 @@ pub(super) fn violation(test: &Test, all: &[Test], exposure: Exposure) -> Option
 
 /// Keeps the start and the end of a long message.
 ///
-/// If an error comes from deep inside a library, pytest shows neither of those in the user's code.
-/// The failed statement of the test then takes the place of the start.
+/// If an error comes from deep inside a library, both ends of pytest's traceback are library code.
+/// The failed statement of the test then replaces the start.
 fn abridge(lines: &mut Vec<&str>, name: &str) {
     if lines.len() <= 2 * LINES {
         return;
