@@ -30,7 +30,9 @@ use protosim_engine::run::Part;
 use protosim_kernel::{Job, Machine};
 
 use self::graph::Graph;
-pub use self::runtime::{Goroutine, call_site, callers, goroutines, is_in_go_library};
+pub use self::runtime::{
+    Goroutine, call_site, callers, goroutines, is_in_go_library, is_in_python_library,
+};
 pub use self::survivors::{Blockage, Survivor, survivors};
 
 /// A running machine to examine.

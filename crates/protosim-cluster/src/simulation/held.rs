@@ -48,8 +48,8 @@ const LIBRARY_PACKAGES: [&str; 15] = [
 ];
 
 /// These mark a bare address, and the sources of Python, of our plugins and of Node.js.
-const FOREIGN_SOURCES: [&str; 5] =
-    ["+0x", "/lib/python", "(<frozen ", "/run/protosim/", "/out/../"];
+const FOREIGN_SOURCES: [&str; 6] =
+    ["+0x", "/lib/python", "/lib64/python", "(<frozen ", "/run/protosim/", "/out/../"];
 
 /// Whether the holds of a run are recorded. Among the hundreds that a seed draws, the last ones
 /// would explain nothing. Only a user names a function or a line.

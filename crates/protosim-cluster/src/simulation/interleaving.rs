@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{ListItem, Part};
+use protosim_hangs::is_in_python_library;
 use protosim_kernel::{Burst, Machine, ThreadAction, ThreadStep};
 use protosim_linux::{Sharing, Site};
 
@@ -100,12 +101,8 @@ const fn is_switch(step: &ThreadStep) -> bool {
 
 /// Whether a step only passes a line of Python's standard library, far from any code of the user.
 fn is_in_standard_library(step: &ThreadStep) -> bool {
-    let is_standard = |frame: &String| {
-        frame.contains("(<frozen ")
-            || frame.contains("/lib/python") && !frame.contains("-packages/")
-    };
     step.action == ThreadAction::Passes
-        && step.script.first().is_some_and(is_standard)
+        && step.script.first().is_some_and(|frame| is_in_python_library(frame))
         && !held::frames(Vec::new(), &step.script).any(|frame| held::is_own(&frame))
 }
 

@@ -12,6 +12,7 @@ use protosim_kernel::platform::Frame;
 use protosim_kernel::{CallStack, Inspection, Job, Machine, ProcessStatus};
 
 pub(crate) use self::go::CHANNEL_SEND;
+pub use self::python::is_in_python_library;
 use crate::stack::{Origin, Stack};
 use crate::thread::{Thread, ThreadId, Wait};
 

@@ -45,12 +45,23 @@ pub(super) fn classify(stack: &Stack, address: u64) -> Option<Wait> {
     Some(Wait::Notification(what.to_owned()))
 }
 
+/// Whether a path, or a frame that contains one, is in Python's standard library. Installed packages
+/// are below the same directory, but do not count.
+#[must_use]
+pub fn is_in_python_library(path: &str) -> bool {
+    contains_any(path, &["/lib/python", "/lib64/python", "<frozen "]) && !is_in_package(path)
+}
+
+fn is_in_package(path: &str) -> bool {
+    contains_any(path, &["/site-packages/", "/dist-packages/"])
+}
+
 pub(super) fn origin(frame: &Frame) -> Origin {
     // Tools such as pytest and gunicorn start from a generated script in a `bin` directory.
     let is_launcher = frame.file.contains("/bin/") && frame.function == "<module>";
-    if is_launcher || contains_any(&frame.file, &["/site-packages/", "/dist-packages/"]) {
+    if is_launcher || is_in_package(&frame.file) {
         Origin::Library
-    } else if contains_any(&frame.file, &["/lib/python", "/lib64/python", "<frozen "]) {
+    } else if is_in_python_library(&frame.file) {
         Origin::Runtime
     } else {
         Origin::Own

@@ -6,6 +6,7 @@
 use protosim_cluster::machine::{Event, reason};
 use protosim_cluster::suite::BLOCKED_FOR_GOOD;
 use protosim_engine::run::{Description, FindingKind, Part};
+use protosim_hangs::is_in_python_library;
 
 use super::results::{Test, TestStatus};
 
@@ -87,9 +88,8 @@ fn drop_frames_of_rust(lines: &mut Vec<&str>) {
 /// A traceback of `unittest` may begin with many frames of the runner and of `asyncio`.
 fn drop_frames_of_python(lines: &mut Vec<&str>) {
     let is_frame = |line: &str| line.starts_with("  File \"");
-    let is_standard = |line: &str| line.contains("/lib/python") && !line.contains("-packages/");
     let first = lines.iter().position(|line| is_frame(line));
-    let own = lines.iter().position(|line| is_frame(line) && !is_standard(line));
+    let own = lines.iter().position(|line| is_frame(line) && !is_in_python_library(line));
     // The error of an earlier traceback is not indented, and must stay.
     if let (Some(first), Some(own)) = (first, own)
         && lines[first..own].iter().all(|line| line.starts_with(' '))
@@ -209,6 +209,11 @@ mod tests {
         let mut lines = [&["Traceback:"][..], &runner, &own, &runner].concat();
         drop_frames_of_python(&mut lines);
         assert_eq!(lines, [&["Traceback:"][..], &own, &runner].concat());
+
+        let fedora = "  File \"/usr/lib64/python3.13/unittest/case.py\", line 58";
+        let mut lines = [&[fedora][..], &own].concat();
+        drop_frames_of_python(&mut lines);
+        assert_eq!(lines, own);
 
         let chained = [&runner[..], &["KeyError: 1"], &own].concat();
         let mut lines = chained.clone();
