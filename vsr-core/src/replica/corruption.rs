@@ -132,8 +132,10 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
+    /// Requests a replacement for a corrupt checkpoint, unless one is being fetched or written.
     pub(super) fn request_corrupt_state(&mut self, to: ReplicaIndex, effects: &mut Effects) {
-        if self.checkpoints.is_corrupt() && self.transfer.is_none() {
+        let has_replacement = self.transfer.is_some() || self.checkpoints.is_writing_fetched();
+        if self.checkpoints.is_corrupt() && !has_replacement {
             self.request_checkpoint(to, effects);
         }
     }

@@ -137,8 +137,8 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Whether the replica requests no log now, because it writes a fetched checkpoint or the log
-    /// of a view. A source that sends nothing is not silent then.
+    /// Whether the replica waits for its write of a fetched checkpoint, or of the log of a view. It
+    /// may request or accept nothing meanwhile, so its source does not count as silent.
     fn awaits_own_disk(&self) -> bool {
         let has_corrupt_entries = self.journal.wanted().next().is_some();
         self.checkpoints.is_writing_fetched()
