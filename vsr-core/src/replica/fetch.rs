@@ -138,7 +138,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Whether the replica waits for its write of a fetched checkpoint, or of the log of a view. It
-    /// may request or accept nothing meanwhile, so its source does not count as silent.
+    /// expects no data from its source meanwhile, so the source does not count as silent.
     fn awaits_own_disk(&self) -> bool {
         let has_corrupt_entries = self.journal.wanted().next().is_some();
         self.checkpoints.is_writing_fetched()

@@ -1,7 +1,7 @@
 """A store for the driver `lines`. Its arguments are its mistakes, and `follow` for a replica.
 
-The tests start it hundreds of times. Importing `json`, `random` and `socket` would take most of
-their time, so it uses only the lowest modules.
+The tests start it hundreds of times. Importing `json`, `random` and `socket` would take a quarter
+of their time, so it avoids those modules.
 """
 
 import _socket
