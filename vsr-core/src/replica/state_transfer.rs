@@ -418,7 +418,8 @@ impl<S: StateMachine> Replica<S> {
                 Some(size) => (size != piece.size).then_some(Ignored::Misdirected),
             };
         }
-        if transfer.header.op == piece.header.op {
+        // This checkpoint contradicts the current one, so it is only taken if nobody supplies that.
+        if transfer.header.op == piece.header.op && !transfer.is_stuck() {
             return Some(Ignored::BrokenChain);
         }
         let has_moved_on = transfer.source == from && transfer.header.op < piece.header.op;

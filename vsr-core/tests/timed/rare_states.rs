@@ -137,6 +137,40 @@ fn stuck_transfer_takes_a_checkpoint_from_any_replica() {
     assert!(has_caught_up, "{}", world.describe());
 }
 
+/// A cluster in which r2 needs a checkpoint, and the first piece that a peer sends to it.
+fn cluster_and_first_piece(ballast: usize) -> (World, Parcel) {
+    let mut configuration = Configuration::of(3);
+    configuration.slots = 32;
+    configuration.checkpoint_interval = 8;
+    let line = Line::new(Duration::from_us(50), 1_000);
+    let mut world = World::with_lines(configuration, ballast, line, line);
+    world.call();
+    world.crash(R2);
+    fill_log(&mut world, R0, 44);
+    let is_piece =
+        |parcel: &Parcel| is_message(parcel, |_, it| matches!(it.command, Command::Checkpoint(_)));
+    world.hold(is_piece);
+    world.start(R2);
+    assert!(world.run_until(SECOND, |world| world.holds(is_piece)));
+    let piece = world.take_held().into_iter().next().expect("a piece is held");
+    world.hold(|_| false);
+    (world, piece)
+}
+
+/// The first source may have had a wrong state, a forked log or the format of another release. The
+/// cluster is idle, so no later checkpoint will come.
+#[test]
+fn stuck_transfer_takes_another_checkpoint_of_the_same_operation() {
+    let (_, foreign_piece) = cluster_and_first_piece(100_000);
+    let (mut world, _) = cluster_and_first_piece(200_000);
+    world.deliver(foreign_piece);
+    assert_eq!(world.transfers(R2), 1);
+
+    let has_caught_up = world.run_until(SECOND.times(10), |world| world.has_caught_up(R2, 0));
+    assert!(has_caught_up, "{}", world.describe());
+    assert_eq!(world.transfers(R2), 2);
+}
+
 /// Only r1 keeps the log after the checkpoint that it has supplied.
 #[test]
 fn delayed_prepare_does_not_end_the_wait_for_the_source_of_a_checkpoint() {
