@@ -47,7 +47,10 @@ def fetch_log():
     primary.connect(("db", 7000))
     primary.sendall(b"log\n")
     with open(primary.detach()) as lines:
-        return lines.readline().strip('"\n').encode().decode("unicode_escape")
+        reply = lines.readline()
+    if not reply.endswith('"\n'):
+        raise ConnectionError("the primary has sent no log")
+    return reply[1:-2].encode().decode("unicode_escape")
 
 
 def pack():
