@@ -43,7 +43,12 @@ impl<S: StateMachine> Replica<S> {
         let is_from_primary = from == self.configuration.primary(self.view());
         if self.was_removed(from, disk) {
             self.tell_removed(from, effects);
-        } else if self.leads_earlier_view(view) {
+            // If the log names no disk for this place, the sender may have a new one, and may join.
+            if self.journal.head().disks[from.index()] == disk {
+                return;
+            }
+        }
+        if self.leads_earlier_view(view) {
             self.follow_non_voter(view, effects);
         } else if self.status() == Status::Normal && self.is_member() && !is_from_primary {
             self.void_confirmation_of_removal(from);
@@ -67,13 +72,19 @@ impl<S: StateMachine> Replica<S> {
         effects: &mut Effects,
     ) {
         let is_asked = response.nonce.get() == self.drawn;
-        let own = self.configuration.quorums_after(self.journal.head());
+        let head = self.journal.head();
+        let own = self.configuration.quorums_after(head);
+        // The others reply to an initial member that was removed before the log named its disk,
+        // because they cannot tell that disk from a new one.
+        let is_removed = head.removed.contains(self.me)
+            && head.disks[self.me.index()].is_none()
+            && !self.superblock_newest().is_joining;
         let (Standing::Distrusted(responders), true) = (&mut self.standing, is_asked) else {
             ignore(from, Ignored::NotAskedFor, effects);
             return;
         };
         // A reply with other members may hide a removal, after which this replica is needed.
-        if response.members == own.members() {
+        if response.members == own.members() && !is_removed {
             responders.insert(from);
         }
         if own.is_replication_quorum(*responders) {

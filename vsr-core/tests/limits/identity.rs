@@ -216,19 +216,75 @@ fn old_copy_of_a_joining_disk_gets_a_new_identity() {
     assert_ne!(world.replica(0).member(me), Some(disk));
 }
 
+/// A working cluster in which r2 has never run. So its log names no disk for r2.
+fn with_an_unnamed_member() -> World {
+    let mut world = World::of(Configuration::of(3));
+    world.crash(2);
+    world.call();
+    world.grow();
+    world.is_load_on = false;
+    world
+}
+
+/// Repeats the request, as an operator does.
+fn remove(world: &mut World, replica: ReplicaIndex) {
+    let primary = world.primary().expect("the cluster works");
+    for _ in 0..20 {
+        world.step(primary, Input::Remove(replica));
+        world.run(Duration::from_ms(30));
+    }
+    assert_eq!(world.replica(primary).member(replica), None);
+}
+
+/// All places but one of a restored cluster are like this one.
+#[test]
+fn distrusted_new_disk_joins_a_removed_place_that_never_had_a_disk() {
+    let mut world = with_an_unnamed_member();
+    let (me, disk, mut effects) = (ReplicaIndex::new(2), DiskId::new(77), Effects::new());
+    remove(&mut world, me);
+    world.disks[2].zones.clear();
+    vsr_core::format_replacement(&world.configurations[2], me, disk, &[], &[], &mut effects)
+        .expect("the disk is blank");
+    world.carry_out(2, &mut effects);
+    restart_with_distrust(&mut world, 2);
+    settle(&mut world);
+}
+
+/// The others cannot tell this disk from a new one, so they reply to its `Recovery`.
+#[test]
+fn distrusted_initial_member_does_not_return_after_its_removal() {
+    let hold_all_but = |world: &mut World, is_delivered: fn(&Command) -> bool| {
+        world.take_held();
+        world.hold(
+            move |parcel| matches!(parcel, Parcel::Message(2, it) if !is_delivered(&it.command)),
+        );
+    };
+    let mut world = with_an_unnamed_member();
+    hold_all_but(&mut world, |command| !matches!(command, Command::RecoveryResponse(_)));
+    restart_with_distrust(&mut world, 2);
+    world.run(SECOND);
+
+    // It gets the entries of its removal, but does not learn that they are committed.
+    hold_all_but(&mut world, |command| matches!(command, Command::Prepare(_)));
+    remove(&mut world, ReplicaIndex::new(2));
+    hold_all_but(&mut world, |command| matches!(command, Command::RecoveryResponse(_)));
+    world.run(SECOND);
+    assert!(!world.events.contains(&(2, Event::Rejoining)));
+
+    world.hold(|_| false);
+    world.run(SECOND);
+    assert_eq!(world.halts(), [None, None, Some(Halt::Removed)]);
+}
+
 /// In a later view, a replica ignores the log that says that it was removed.
 #[test]
 fn removed_replica_stops_although_it_is_in_a_later_view() {
     let mut world = working();
     settle(&mut world);
     let (me, cluster) = (ReplicaIndex::new(2), world.replica(0).cluster());
-    let (primary, view) = (world.primary().expect("it has settled"), world.replica(0).view());
+    let view = world.replica(0).view();
     world.crash(2);
-    for _ in 0..20 {
-        world.step(primary, Input::Remove(me));
-        world.run(Duration::from_ms(30));
-    }
-    assert_eq!(world.replica(0).member(me), None);
+    remove(&mut world, me);
     world.start(2);
     assert!(world.run_until(SECOND, |world| world.replica(2).status() == Status::Normal));
     // Old votes of the others arrive only now.
