@@ -10,6 +10,7 @@
 //! a replica that returns should not take down those that serve clients, even if its view is later.
 
 use super::{Replica, ignore};
+use crate::checkpoint::Checkpoint;
 use crate::io::{Effects, Halt, Ignored, Status};
 use crate::message::{Command, Message};
 use crate::number::ReplicaIndex;
@@ -65,6 +66,14 @@ impl<S: StateMachine> Replica<S> {
             self.send_start_view(message.from, None, effects);
         }
         true
+    }
+
+    /// Whether a fetched checkpoint contradicts committed entries. If the replica's own checkpoint is
+    /// corrupt, it has lost its timelines, but still knows the last entry of that checkpoint.
+    pub(super) fn contradicts_checkpoint(&self, fetched: &Checkpoint) -> bool {
+        let base = self.journal.base_header();
+        self.timelines.contradicts(&fetched.timelines())
+            || fetched.op() == base.op && fetched.header() != base
     }
 
     /// Handles a fetched checkpoint that contradicts committed entries. The replica halts if that

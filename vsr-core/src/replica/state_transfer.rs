@@ -469,7 +469,7 @@ impl<S: StateMachine> Replica<S> {
             self.log_source = Some(LogSource::new(transfer.source, transfer.header.op));
         }
         let Some(checkpoint) = transfer.checkpoint.and_then(Incomplete::finish) else { return };
-        if self.timelines.contradicts(&checkpoint.timelines()) {
+        if self.contradicts_checkpoint(&checkpoint) {
             self.refuse_forked_checkpoint(transfer.source, effects);
         } else {
             self.write_checkpoint(checkpoint, Origin::Fetched, effects);

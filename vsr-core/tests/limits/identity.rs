@@ -170,6 +170,43 @@ fn replica_keeps_what_the_others_have_lost() {
     }
 }
 
+/// Without its checkpoint, r0 has no timelines to compare. The checkpoint of the others is of the
+/// same operation as its own, and it accepts that one because its view is later than theirs.
+#[test]
+fn replica_with_a_corrupt_checkpoint_halts_at_a_fork() {
+    let mut configuration = Configuration::of(3);
+    configuration.slots = 128;
+    configuration.checkpoint_interval = 32;
+    let mut world = World::of(configuration);
+    let reach_checkpoint = |world: &mut World, replica: usize| {
+        while world.replica(replica).checkpoint().get() < 32 {
+            world.execute(b"12345678");
+        }
+    };
+    world.execute(b"12345678");
+    world.run(SECOND);
+    world.crash(1);
+    let copy = world.disks[2].clone();
+    for _ in 0..3 {
+        world.execute(b"12345678");
+        let primary = world.primary().expect("it has answered");
+        world.crash(primary);
+        world.start(primary);
+        world.run(SECOND);
+    }
+    reach_checkpoint(&mut world, 0);
+    (0..3).for_each(|replica| world.crash(replica));
+    world.disks[2] = copy;
+    (1..3).for_each(|replica| world.start(replica));
+    world.callers.clear();
+    reach_checkpoint(&mut world, 1);
+
+    world.disks[0].zones.remove(&Zone::Snapshots);
+    world.start(0);
+    world.run(SECOND);
+    assert_eq!(world.halts(), [Some(Halt::Forked), None, None]);
+}
+
 /// After a crash, the replica would have its old identity, and the cluster the new one.
 #[test]
 fn disk_does_not_join_before_its_new_identity_is_durable() {
