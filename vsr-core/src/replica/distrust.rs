@@ -79,12 +79,13 @@ impl<S: StateMachine> Replica<S> {
         let is_removed = head.removed.contains(self.me)
             && head.disks[self.me.index()].is_none()
             && !self.superblock_newest().is_joining;
-        let (Standing::Distrusted(responders), true) = (&mut self.standing, is_asked) else {
+        let may_rejoin = is_asked && !is_removed;
+        let (Standing::Distrusted(responders), true) = (&mut self.standing, may_rejoin) else {
             ignore(from, Ignored::NotAskedFor, effects);
             return;
         };
         // A reply with other members may hide a removal, after which this replica is needed.
-        if response.members == own.members() && !is_removed {
+        if response.members == own.members() {
             responders.insert(from);
         }
         if own.is_replication_quorum(*responders) {
