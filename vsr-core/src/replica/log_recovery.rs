@@ -249,7 +249,8 @@ impl<S: StateMachine> Replica<S> {
             }
         }
         let needs_peer = self.is_incomplete() || self.uncertain_head.is_some();
-        if needs_peer && !self.has_peer() {
+        let is_for_salvage = self.recovery.as_ref().is_some_and(|it| it.is_for_salvage);
+        if needs_peer && !self.has_peer() && !is_for_salvage {
             let is_log_intact = !self.checkpoints.is_corrupt();
             let halt = if is_log_intact { Halt::LogDamaged } else { Halt::CheckpointDamaged };
             self.halt(halt, effects);

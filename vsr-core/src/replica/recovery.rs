@@ -30,6 +30,9 @@ pub(super) struct Recovery {
     pub(super) found: Option<Superblock>,
     pub(super) log: LogRecovery,
     pub(super) failed_reads: FailedReads,
+    /// Whether the replica only starts for [`salvage`](super::salvage::salvage), which takes the
+    /// intact part of a log that no peer could repair.
+    pub(super) is_for_salvage: bool,
 }
 
 impl<S: StateMachine> Replica<S> {

@@ -76,6 +76,7 @@ pub fn salvage<S: StateMachine>(
     let mut replica = Replica::new(*configuration, me, 0, service);
     let (mut effects, mut done, mut now) = (Effects::new(), VecDeque::new(), Instant::ZERO);
     replica.step(now, Input::Start, &mut effects);
+    replica.recovery.as_mut().expect("it has begun to read its disk").is_for_salvage = true;
     loop {
         if let Some(halt) = replica.halted() {
             return Err(halt);

@@ -1,7 +1,7 @@
 //! A new cluster with the data of a single disk, after all others were lost.
 
 use vsr_core::configuration::Configuration;
-use vsr_core::io::{Effects, Halt, ReadError};
+use vsr_core::io::{Effects, Halt, ReadError, Zone};
 use vsr_core::number::{DiskId, ReplicaIndex};
 use vsr_core::{Inherited, Salvaged};
 
@@ -108,6 +108,40 @@ fn failed_reads_are_repeated() {
     let repeated = salvage(&world, 0, |read| read % 3 != 0).expect("all reads end");
     assert_eq!(repeated.service.text, intact.service.text);
     assert_eq!(salvage(&world, 0, |_| true).err(), Some(Halt::DiskFailed));
+}
+
+/// Such a replica cannot start, because no peer can repair the entry.
+#[test]
+fn sole_member_keeps_the_entries_before_a_corrupt_one() {
+    let configuration = Configuration::of(1);
+    let mut world = World::of(configuration);
+    (0..6).for_each(|_| world.execute(b"12345678"));
+    let last = world.replica(0).op();
+    world.crash(0);
+    let corrupt = last.minus(2);
+    let slot = usize::try_from(corrupt.get() * configuration.prepare_slot_size()).expect("small");
+    world.disks[0].zones.get_mut(&Zone::Prepares).expect("it has entries")[slot] ^= 1;
+
+    let salvaged = salvage(&world, 0, |_| false).expect("the first entries are intact");
+    assert_eq!((salvaged.last.op, salvaged.acknowledged), (corrupt.minus(1), last));
+    assert_eq!(salvaged.service.text, b"12345678".repeat(3));
+    assert!(salvaged.is_member);
+
+    world.start(0);
+    world.run(SECOND);
+    assert_eq!(world.halts(), [Some(Halt::LogDamaged)]);
+}
+
+#[test]
+fn sole_member_without_its_checkpoint_has_no_state() {
+    let mut configuration = Configuration::of(1);
+    configuration.checkpoint_interval = 16;
+    let mut world = World::of(configuration);
+    (0..20).for_each(|_| world.execute(b"12345678"));
+    world.run(SECOND);
+    world.crash(0);
+    world.disks[0].zones.remove(&Zone::Snapshots);
+    assert_eq!(salvage(&world, 0, |_| false).err(), Some(Halt::CheckpointDamaged));
 }
 
 /// The two old disks are a majority of the old cluster, and none of the new one.
