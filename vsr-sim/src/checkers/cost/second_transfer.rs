@@ -25,7 +25,8 @@ const SECOND_TRANSFER: Property = Property::cost(
 /// How many checkpoints a replica may give up, one after another, although their sources keep them.
 const GIVEN_UP_MAX: u32 = 7;
 
-/// A replica may give up a source after this many requests for headers that have not helped.
+/// A replica may give up a source after this many requests that have not helped, even if the source
+/// has replied with its checkpoint. Only another peer may still have what the replica lacks.
 const SILENT_AFTER: u32 = 6;
 
 #[derive(Debug, Default)]
@@ -54,9 +55,11 @@ struct Transfer {
     /// The last operation after the checkpoint that the replica has received from the primary of
     /// its view since it restored the checkpoint.
     offered: Option<OpNumber>,
-    /// How often it has asked a source for headers. Until the checkpoint is written, they are those
-    /// of its old log.
-    header_requests: u32,
+    /// How often it has asked a source for headers or for corrupt entries. Until the checkpoint is
+    /// written, they are those of its old log.
+    log_requests: u32,
+    /// When it last asked for corrupt entries. The requests of one moment count once.
+    entries_requested_at: Time,
     /// How many checkpoints the replica has given up for newer ones since it last completed one.
     given_up: u32,
     /// The newest checkpoint of which the replica has ever requested pieces.
@@ -118,10 +121,15 @@ impl Checker for SecondTransfer {
                 || matches!(message.command, Command::GetPrepare(get) if get.op >= op)
         };
         if transfer.sources.contains(to) {
-            transfer.header_requests +=
-                u32::from(matches!(message.command, Command::GetHeaders(_)));
-            transfer.has_asked |=
-                asks_after(transfer.op) || transfer.header_requests >= SILENT_AFTER;
+            if matches!(message.command, Command::GetHeaders(_)) {
+                transfer.log_requests += 1;
+            } else if matches!(message.command, Command::GetPrepare(_))
+                && facts.now > transfer.entries_requested_at
+            {
+                transfer.log_requests += 1;
+                transfer.entries_requested_at = facts.now;
+            }
+            transfer.has_asked |= asks_after(transfer.op) || transfer.log_requests >= SILENT_AFTER;
         }
         None
     }
@@ -236,10 +244,12 @@ mod tests {
 
     use vsr_core::checksum::Checksum;
     use vsr_core::io::Zone;
-    use vsr_core::message::{CheckpointPiece, Command, GetCheckpoint, GetState, Prepare};
+    use vsr_core::message::{
+        CheckpointPiece, Command, GetCheckpoint, GetPrepare, GetState, Prepare,
+    };
     use vsr_core::number::OpNumber;
 
-    use super::GIVEN_UP_MAX;
+    use super::{GIVEN_UP_MAX, SILENT_AFTER};
     use crate::checkers::test_support::{TestCluster, r};
     use protosim_engine::engine::time::Span;
 
@@ -345,6 +355,24 @@ mod tests {
         let mut cluster = TestCluster::of(3);
         give_up(&mut cluster, 3 * GIVEN_UP_MAX, |cluster| cluster.restart(0));
         assert_eq!(cluster.found(), None);
+    }
+
+    #[test]
+    fn accepts_second_transfer_after_several_attempts_to_repair_the_old_log() {
+        for (attempts, expected) in
+            [(SILENT_AFTER - 1, Some("second-transfer")), (SILENT_AFTER, None)]
+        {
+            let mut cluster = fetched();
+            for _ in 0..attempts {
+                cluster.wait(Span::from_ms(1));
+                for op in [1, 2].map(OpNumber::new) {
+                    let get = GetPrepare { op, checksum: Checksum::of(b"an entry") };
+                    cluster.address(2, 0, Command::GetPrepare(get));
+                }
+            }
+            fetch_another(&mut cluster);
+            assert_eq!(cluster.found(), expected, "{attempts} attempts");
+        }
     }
 
     #[test]
