@@ -207,7 +207,7 @@ impl<'a> Run<'a> {
         let quiet = self.driver.scenario.cluster.timeouts.suspect_primary.times(QUIET_TIMEOUTS);
         let mut views_before = self.monitor().view_changes();
         let mut since = now;
-        // When the core was first seen at rest, and how many packets it had sent by then.
+        // When the core was first seen at rest, and the packets and retries until then.
         let mut at_rest = None;
         let mut churns = 0;
         loop {
@@ -222,7 +222,9 @@ impl<'a> Run<'a> {
                 at_rest = None;
                 self.refuse_overdue("idle-settles", "the core is not normal in one view")?;
             } else {
-                at_rest.get_or_insert_with(|| (now, self.monitor().sent_by(self.core)));
+                at_rest.get_or_insert_with(|| {
+                    (now, self.monitor().sent_by(self.core), self.retries_of_unhealed())
+                });
             }
             let views = self.monitor().view_changes();
             if views != views_before {
@@ -234,10 +236,11 @@ impl<'a> Run<'a> {
                 return self.broken(FindingKind::NoProgress, "no-churn", message);
             }
             if now.since(since) >= quiet
-                && let Some((rests_since, sent_before)) = at_rest
+                && let Some((rests_since, sent_before, retries_before)) = at_rest
             {
                 let sent = self.monitor().sent_by(self.core) - sent_before;
-                return self.refuse_idle_chatter(rests_since, sent);
+                let retries = self.retries_of_unhealed() - retries_before;
+                return self.refuse_idle_chatter(rests_since, sent, retries);
             }
         }
     }

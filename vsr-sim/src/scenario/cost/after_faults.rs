@@ -3,7 +3,7 @@
 use super::comparison::{Comparison, Cost};
 use crate::scenario::Scenario;
 use crate::scenario::phases::{LATE_REQUESTS, Run};
-use protosim_engine::engine::{NodeSet, Span};
+use protosim_engine::engine::Span;
 use protosim_engine::run::{Ended, FindingKind};
 
 /// How many times the cost without faults a recovered cluster may need. In 197 drawn runs, the core
@@ -24,9 +24,8 @@ impl Run<'_> {
         let (now, core, environment) =
             (self.driver.world.now(), self.core_replicas(), self.environment());
         self.monitor_mut().checkers_mut().begin_liveness(now, core, &environment);
-        let unhealed = NodeSet::first(self.driver.scenario.cluster.replicas).difference(self.core);
         let sent = self.monitor().sent_by(self.core);
-        let earlier_retries = self.monitor().delivered_from(unhealed);
+        let earlier_retries = self.retries_of_unhealed();
         self.driver.assign_late(LATE_REQUESTS);
         while !self.driver.clients_are_done() {
             self.driver.assign();
@@ -37,7 +36,7 @@ impl Run<'_> {
             packets: self.monitor().sent_by(self.core) - sent,
             time: self.driver.world.now().since(now),
         };
-        let retries = self.monitor().delivered_from(unhealed) - earlier_retries;
+        let retries = self.retries_of_unhealed() - earlier_retries;
         match self.comparison {
             Comparison::With(reference) => self.refuse_expensive(cost, reference, retries)?,
             Comparison::None | Comparison::Measure => self.cost = Some(cost),
@@ -45,8 +44,7 @@ impl Run<'_> {
         self.idle()
     }
 
-    /// `retries` counts the packets that have arrived from replicas that are not healed. One that
-    /// hears no reply keeps asking at the pace of its timeouts, and each may get one reply.
+    /// The core may reply to each of the `retries`: see [`Self::retries_of_unhealed`].
     fn refuse_expensive(&mut self, cost: Cost, reference: Cost, retries: u64) -> Result<(), Ended> {
         let cluster = &self.driver.scenario.cluster;
         // The pauses of clients and the longest delays are random.

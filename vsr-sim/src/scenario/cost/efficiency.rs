@@ -5,7 +5,7 @@ use crate::checkers::CoverageMark;
 use crate::cluster::monitor::Departure;
 use crate::scenario::phases::Run;
 use crate::scenario::{Action, Scenario};
-use protosim_engine::engine::{Span, Time};
+use protosim_engine::engine::{NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
 use protosim_engine::names::NodeNames;
 use protosim_engine::run::{Ended, FindingKind};
@@ -76,18 +76,26 @@ impl Run<'_> {
         )
     }
 
-    /// An idle core sends heartbeats and little else. `sent` packets came from the core since
-    /// `since`.
+    /// How many packets have arrived from replicas that are not healed. One that hears no reply
+    /// keeps asking at the pace of its timeouts, and each request may get one reply.
+    pub(in crate::scenario) fn retries_of_unhealed(&self) -> u64 {
+        let unhealed = NodeSet::first(self.driver.scenario.cluster.replicas).difference(self.core);
+        self.monitor().delivered_from(unhealed)
+    }
+
+    /// An idle core sends heartbeats and little else. Since `since`, it has sent `sent` packets, and
+    /// replicas that are not healed have sent `retries`.
     pub(in crate::scenario) fn refuse_idle_chatter(
         &mut self,
         since: Time,
         sent: u64,
+        retries: u64,
     ) -> Result<(), Ended> {
         let cluster = &self.driver.scenario.cluster;
         let elapsed = self.driver.world.now().since(since).as_ns();
         let heartbeats = elapsed / cluster.timeouts.send_commit.as_ns() + 2;
         let pairs = u64::from(self.core.count()) * u64::from(cluster.replicas - 1).max(1);
-        let most = heartbeats * pairs * IDLE_PACKETS_MAX;
+        let most = heartbeats * pairs * IDLE_PACKETS_MAX + retries;
         if sent <= most {
             return Ok(());
         }
