@@ -2,7 +2,7 @@
 //!
 //! A checker puts the most important evidence first, and the context that helps with any failure
 //! comes last. So the parts are first condensed, and then the supporting ones are left out from
-//! the end.
+//! the end. A list keeps its first items if there is room for them.
 
 use protosim_engine::run::{Description, ListItem, Part};
 
@@ -34,12 +34,25 @@ pub(super) fn text(message: &Description, lines_max: usize) -> String {
         }
         if is_supporting(&parts[index]) {
             kept[index] = None;
-            if is_introduction(&parts[index - 1]) {
+            // An empty line separates two parts.
+            let room = (lines_max + excess).saturating_sub(joined(&kept).lines().count() + 1);
+            kept[index] = first_items(&parts[index], room);
+            if kept[index].is_none() && is_introduction(&parts[index - 1]) {
                 kept[index - 1] = None;
             }
         }
     }
     joined(&kept)
+}
+
+/// As much of a list as fits into `room` lines. `None` if that is no item, or if `part` is no list.
+fn first_items(part: &Part, room: usize) -> Option<String> {
+    let Part::List { title, items } = part else { return None };
+    (1..items.len()).rev().find_map(|count| {
+        let list = Part::List { title: title.clone(), items: items[..count].to_vec() };
+        let text = format!("{}\n{INDENT}...", condensed(&list));
+        (text.lines().count() <= room).then_some(text)
+    })
 }
 
 /// Whether a part only adds detail. The others state the contradiction, or give advice.
@@ -135,6 +148,16 @@ mod tests {
     fn first_evidence_and_advice_stay_even_without_room() {
         let expected = "It fails.\n\nThe test says:\n\n    no seat\n\nTake a lock.";
         assert_eq!(text(&message(), 0), expected);
+    }
+
+    #[test]
+    fn long_list_keeps_the_items_that_fit() {
+        let item = |number| ListItem { text: format!("thread {number}"), details: Vec::new() };
+        let list =
+            Part::List { title: Some("Threads:".to_owned()), items: (1..9).map(item).collect() };
+        let message = Description::new("It fails.").with(Part::log(["no seat"])).with(list);
+        assert!(text(&message, 8).ends_with("Threads:\n    thread 1\n    thread 2\n    ..."));
+        assert!(text(&message, 6).ends_with("no seat"));
     }
 
     #[test]
