@@ -44,6 +44,9 @@ pub enum Circumstance {
     /// One random draw of a test falls into the lowest or the highest thousandth of its range. Only
     /// the plugins for Python and Node.js can arrange that, and only for a test with its own seed.
     ExtremeDraw(ExtremeDraw),
+    /// The monotonic clock ticks before each of the first timers that a test sets. Node.js counts in
+    /// milliseconds, so this separates timers that are usually due together. Only its plugin does it.
+    StaggeredTimers,
     /// A connection of a test breaks, or one of its servers is unreachable for a while.
     NetworkFault(NetworkFault),
 }
@@ -129,6 +132,7 @@ impl Circumstance {
             Self::Interleaving(_) => "interleaving",
             Self::QuickSwitches => "quick switches",
             Self::ExtremeDraw(_) => "extreme draw",
+            Self::StaggeredTimers => "staggered timers",
             Self::NetworkFault(_) => "network fault",
         }
     }
@@ -153,6 +157,7 @@ impl Circumstance {
             | Self::Interleaving(_)
             | Self::QuickSwitches
             | Self::ExtremeDraw(_)
+            | Self::StaggeredTimers
             | Self::NetworkFault(_) => None,
         }
     }
@@ -182,11 +187,12 @@ impl Circumstance {
             | Self::Interleaving(_)
             | Self::QuickSwitches
             | Self::ExtremeDraw(_)
+            | Self::StaggeredTimers
             | Self::NetworkFault(_) => None,
         }
     }
 
-    /// Does the kernel's part. Clocks, variables and draws are set elsewhere.
+    /// Does the kernel's part. Clocks, variables, draws and timers are set elsewhere.
     pub(crate) fn apply(&self, kernel: &mut Machine, seed: Seed) {
         match self {
             Self::Date(_)
@@ -194,7 +200,8 @@ impl Circumstance {
             | Self::Uptime(_)
             | Self::TimeZone(_)
             | Self::HashSeed(_)
-            | Self::ExtremeDraw(_) => {}
+            | Self::ExtremeDraw(_)
+            | Self::StaggeredTimers => {}
             Self::NetworkFault(fault) => fault.plan(kernel),
             Self::Processors(count) => kernel.config_mut().processors = *count,
             Self::CoarseFileTimes => kernel.config_mut().has_coarse_file_times = true,

@@ -3,6 +3,7 @@ package protosim;
 import java.io.StringReader;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.AnnotatedElement;
+import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Comparator;
@@ -41,18 +42,21 @@ public final class Platform implements TestExecutionListener, PostDiscoveryFilte
         "junit.jupiter.execution.parallel.enabled", "junit.vintage.execution.parallel.enabled"
     };
 
+    private static final Parallelism PARALLELISM = new Parallelism();
+
     static {
         Reporter.hello("JUnit Platform", TestPlan.class.getPackage().getImplementationVersion());
-        for (String key : PARALLEL) {
-            System.setProperty(key, "false");
-        }
+        turnOffParallelism();
     }
 
     private TestPlan plan;
     private Progress<TestIdentifier> progress;
 
     public static void main(String[] arguments) throws Exception {
+        // The selection adds the system properties of the build. Ours must not pass for those.
+        Arrays.asList(PARALLEL).forEach(System::clearProperty);
         Selection selection = new Selection(arguments);
+        turnOffParallelism();
         LauncherDiscoveryRequestBuilder request = LauncherDiscoveryRequestBuilder.request();
         for (Class<?> candidate : selection.classes()) {
             request.selectors(DiscoverySelectors.selectClass(candidate));
@@ -78,6 +82,7 @@ public final class Platform implements TestExecutionListener, PostDiscoveryFilte
         Properties parameters = new Properties();
         String text = selection.settings.getProperty("configurationParameters", "");
         parameters.load(new StringReader(text));
+        PARALLELISM.override(parameters);
         for (String key : parameters.stringPropertyNames()) {
             request.configurationParameter(key, parameters.getProperty(key));
         }
@@ -87,6 +92,14 @@ public final class Platform implements TestExecutionListener, PostDiscoveryFilte
         LauncherFactory.create().execute(request.build());
         // Tests may have left threads behind.
         System.exit(0);
+    }
+
+    /** The simulator runs one test at a time, but remembers what the user has configured. */
+    private static void turnOffParallelism() {
+        PARALLELISM.override(System.getProperties());
+        for (String key : PARALLEL) {
+            System.setProperty(key, "false");
+        }
     }
 
     /** It is too early to ask the simulator: other filters may still exclude this test. */
@@ -108,6 +121,9 @@ public final class Platform implements TestExecutionListener, PostDiscoveryFilte
         progress = new Progress<>();
         for (TestIdentifier engine : plan.getRoots()) {
             plan.getChildren(engine).forEach(this::add);
+        }
+        if (PARALLELISM.overlapsClasses()) {
+            Reporter.overlappingFiles();
         }
         for (TestIdentifier test : progress.select()) {
             remove(DESCRIPTORS.get(test.getUniqueId()));
@@ -162,23 +178,25 @@ public final class Platform implements TestExecutionListener, PostDiscoveryFilte
         }
         TestSource source = test.getSource().orElse(null);
         Class<?> owner = null;
-        boolean isDisabled = false;
+        Method code = null;
         if (source instanceof MethodSource) {
             MethodSource method = (MethodSource) source;
             try {
                 ClassLoader loader = Thread.currentThread().getContextClassLoader();
                 owner = Class.forName(method.getClassName(), false, loader);
-                isDisabled = isDisabled(owner) || isDisabled(ReflectionSupport.findMethod(
-                        owner, method.getMethodName(), method.getMethodParameterTypes()).get());
+                code = ReflectionSupport.findMethod(
+                        owner, method.getMethodName(), method.getMethodParameterTypes()).get();
             } catch (ClassNotFoundException | RuntimeException unknown) {
                 // An engine may name a method that does not exist. Its test can still run.
             }
         }
-        progress.add(test, name(test), owner, isDisabled);
+        PARALLELISM.addTest(test.getUniqueId(), owner, code);
+        progress.add(test, name(test), owner, isDisabled(owner) || isDisabled(code));
     }
 
     private static boolean isDisabled(AnnotatedElement element) {
-        return isAnnotated(element, "org.junit.jupiter.api.Disabled", "org.junit.Ignore");
+        return element != null
+                && isAnnotated(element, "org.junit.jupiter.api.Disabled", "org.junit.Ignore");
     }
 
     private static boolean isAnnotated(AnnotatedElement element, String... names) {

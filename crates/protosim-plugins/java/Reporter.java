@@ -39,6 +39,11 @@ final class Reporter {
         write(report);
     }
 
+    /** Says that the user's own command would run the tests of different classes at the same time. */
+    static void overlappingFiles() {
+        write(report("overlapping-files", ""));
+    }
+
     /** Returns the JSON array of the tests to run, or null for all in their own order. */
     static String collected() {
         if (send(report("collected", ""))) {

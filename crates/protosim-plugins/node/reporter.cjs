@@ -123,8 +123,10 @@ function start(key, file, titles) {
   running = { test, errors: [], handlers: uncaughtErrorHandlers() };
   uses.prepare();
   // The machine is forked during this call.
-  const [, seed, side, after] = send({ event: "ready", test }).split(" ");
-  uses.start(Number(seed), side ? { isHigh: side === "high", after: Number(after) } : null);
+  const words = send({ event: "ready", test }).trim().split(" ");
+  const [, seed, side, after] = words;
+  const extreme = after === undefined ? null : { isHigh: side === "high", after: Number(after) };
+  uses.start(Number(seed), extreme, words.includes("staggered"));
   return true;
 }
 

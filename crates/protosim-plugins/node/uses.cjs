@@ -1,10 +1,10 @@
-// Seeds `Math.random`, and observes which sources of nondeterminism a test uses.
+// Seeds `Math.random`, staggers timers, and observes which sources of nondeterminism a test uses.
 
 "use strict";
 
 const { createHook } = require("async_hooks");
 
-const { Error } = globalThis;
+const { Atomics, Error } = globalThis;
 const { imul } = Math;
 
 const RUNNER_PACKAGES = [
@@ -22,7 +22,13 @@ const THREADED = /^(WORKER|FSREQ|FILEHANDLE|DIRHANDLE|ZLIB|GET\w+REQWRAP|(?!HTTP
 // ID or a key stays unique.
 const EXTREME_SHARE = 1000;
 
+// So many timers of a test can be staggered, each by a millisecond.
+const STAGGERED_MAX = 20;
+// Nothing writes to this, so a wait for it lasts until its timeout.
+const UNCHANGING = new Int32Array(new SharedArrayBuffer(4));
+
 let uses = null;
+let timersToStagger = 0;
 // The draw of the running test that takes an extreme value, until it is made.
 let extremeDraw = null;
 let liveWorkers = 0;
@@ -75,9 +81,19 @@ function replaceRandom(math) {
   if (String(math.random) === "function random() { [native code] }") math.random = random;
 }
 
+/** Lets the clock tick. Node.js reads it for a new timer just after it has called the hook. */
+function staggerTimer() {
+  if (timersToStagger === 0 || isCalledByRunner(onResource)) return;
+  timersToStagger--;
+  Atomics.wait(UNCHANGING, 0, 0, 1);
+}
+
 function onResource(_id, type) {
   if (type === "PROMISE") return;
-  if (type === "Timeout") note("timers", onResource);
+  if (type === "Timeout") {
+    note("timers", onResource);
+    staggerTimer();
+  }
   if (THREADED.test(type)) note("threads", onResource);
 }
 
@@ -89,7 +105,8 @@ function prepare() {
   isCalledByRunner(prepare);
 }
 
-function start(seed, extreme) {
+function start(seed, extreme, staggersTimers) {
+  timersToStagger = staggersTimers ? STAGGERED_MAX : 0;
   randomState = seed | 0;
   extremeDraw = extreme;
   // A test can talk to a worker from a `beforeAll` hook without creating any resource.
@@ -100,6 +117,7 @@ function stop() {
   const observed = uses;
   uses = null;
   extremeDraw = null;
+  timersToStagger = 0;
   return observed;
 }
 

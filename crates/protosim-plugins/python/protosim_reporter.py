@@ -195,10 +195,10 @@ def started(test, file):
 def ready(test):
     """Returns a number that differs between runs."""
     global random_state
-    number, *extreme = send("ready", test)
+    number, *words = send("ready", test)
     reseed(number)
-    if extreme:
-        add_extreme_draw(own_generators(), is_high=extreme[0] == "high", after=int(extreme[1]))
+    if words and words[0] in ("low", "high"):
+        add_extreme_draw(own_generators(), is_high=words[0] == "high", after=int(words[1]))
     random_state = random_states()
     return int(number)
 

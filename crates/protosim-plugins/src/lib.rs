@@ -59,8 +59,9 @@ pub const JUNIT4: Source = embed!("java", "JUnit4.java");
 /// An optional class for [`JUNIT_PLATFORM`], which loads Jupiter before the first test.
 pub const JUPITER_WARMUP: Source = embed!("java", "Warmup.java");
 
-/// The classes that both plugins for JUnit need.
-pub const JUNIT_SHARED: [Source; 4] = [
+/// The helper classes of both plugins for JUnit.
+pub const JUNIT_SHARED: [Source; 5] = [
+    embed!("java", "Parallelism.java"),
     embed!("java", "Progress.java"),
     embed!("java", "Reporter.java"),
     embed!("java", "Selection.java"),

@@ -135,3 +135,20 @@ fn send_is_held_until_a_deadline_has_closed_its_channel() {
     search("a_test.go", source, "0..27", "go test a_test.go")
         .has(exit::SAFETY, &["TestReply crashes", "send on closed channel"]);
 }
+
+#[test_kind::needs(node)]
+fn timers_that_are_due_together_are_staggered() {
+    let source = "const test = require('node:test'), assert = require('node:assert');
+        async function callsWithin(span) {
+            let calls = 0;
+            const timer = setInterval(() => calls++, 5);
+            await new Promise((done) => setTimeout(done, span));
+            clearInterval(timer);
+            return calls;
+        }
+        test('ties', async () => assert.equal(await callsWithin(10), 1));
+        test('has room', async () => assert.equal(await callsWithin(7), 1));";
+    search("a.test.js", source, "1..2", "node --test")
+        .has(exit::OK, &["clock: a.test.js > ties fails if", " clock ticks "])
+        .lacks("has room fails");
+}

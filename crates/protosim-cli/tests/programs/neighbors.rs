@@ -66,3 +66,36 @@ fn parallel_tests_of_go_clash_over_a_variable_of_their_package() {
         .has(exit::SAFETY, &["1 of 1 pair", "which also uses the static example.com/a.level"]);
     project.run("test --seeds 0..2 -- go test -parallel 1").exits(exit::OK).lacks("in parallel");
 }
+
+#[test_kind::needs(java, junit5)]
+fn classes_of_junit_clash_over_a_file_unless_they_lock_it_or_take_turns() {
+    let jar = "/usr/share/java/junit-platform-console-standalone.jar";
+    let search = |parent: &str, is_parallel: bool, seeds: u32| {
+        let project = Project::empty("project");
+        let class = |name| {
+            format!(
+                r#"class {name} {parent} {{
+                    @org.junit.jupiter.api.Test void saves() throws Exception {{
+                        Files.writeString(Path.of("notes"), "{name}");
+                        Thread.sleep(20);
+                        assert Files.readString(Path.of("notes")).equals("{name}");
+                    }}
+                }}"#
+            )
+        };
+        let locked = r#"@org.junit.jupiter.api.parallel.ResourceLock("notes") interface Locked {}"#;
+        let source = format!("import java.nio.file.*; {locked} {} {}", class("A"), class("B"));
+        project.write("A.java", source);
+        project.write(
+            "junit-platform.properties",
+            "junit.jupiter.execution.parallel.mode.default = concurrent",
+        );
+        project.shell(&format!("javac -cp {jar} A.java")).exits(exit::OK);
+        let setting = format!("--config junit.jupiter.execution.parallel.enabled={is_parallel}");
+        let options = format!("--jobs 1 --shrink-limit 5m --max-failures 1 --seeds 0..{seeds}");
+        project.run(&format!("test {options} -- java -ea -jar {jar} -cp . -c A -c B {setting}"))
+    };
+    search("", true, 100).has(exit::SAFETY, &["in parallel with", "/notes"]);
+    search("", false, 2).exits(exit::OK).lacks("in parallel");
+    search("implements Locked", true, 2).exits(exit::OK).lacks("in parallel");
+}

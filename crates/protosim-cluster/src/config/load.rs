@@ -42,6 +42,8 @@ pub struct Load {
     pub boots_runner: bool,
     /// Whether the test runner is known to be a Python program.
     pub has_python_runner: bool,
+    /// Whether it is a known runner for Node.js.
+    pub has_node_runner: bool,
     /// The names of the variables that its command inherits from the user.
     pub inherited_variables: BTreeSet<String>,
     /// Whether its tests read the clock without the C library, and so out of libfaketime's reach.

@@ -27,6 +27,9 @@ const SHORT_LATENESS: Span = Span::from_ms(250);
 const LATE_TIMERS: u32 = 10;
 const BLOCKED_WRITES: u32 = 5;
 
+/// No other stall of this schedule makes a timer late, which could put two timers back in order.
+const STAGGERED_TIMERS_SCHEDULE: u64 = 1;
+
 /// This schedule also has a full pipe, for the writes that do not block.
 const SLOW_OUTPUT_SCHEDULE: u64 = 3;
 
@@ -82,6 +85,10 @@ impl Search for Directed {
         vary_circumstances(draw, &mut scenario);
         if schedule == SLOW_OUTPUT_SCHEDULE && draw.study.is_single_test() {
             scenario.cluster.circumstances.push(Circumstance::FullPipe);
+        }
+        let can_stagger = config.load.has_node_runner && draw.study.is_single_test();
+        if schedule == STAGGERED_TIMERS_SCHEDULE && can_stagger {
+            scenario.cluster.circumstances.push(Circumstance::StaggeredTimers);
         }
         let node = scenario.names().name(config.first_client());
         for Stall { at, after, span, times } in stalls {

@@ -78,6 +78,7 @@ impl CauseClass {
             Circumstance::Date(_)
             | Circumstance::Phase(_)
             | Circumstance::Uptime(_)
+            | Circumstance::StaggeredTimers
             | Circumstance::TimeZone(_) => Self::Clock,
             Circumstance::HashSeed(_) | Circumstance::ExtremeDraw(_) => Self::Randomness,
             Circumstance::Processors(_)
@@ -250,6 +251,9 @@ fn condition_of(circumstance: &Circumstance) -> String {
         Circumstance::Processors(count) => format!("with {count} CPUs"),
         Circumstance::CoarseFileTimes => "if file times are as coarse as a timer tick".to_owned(),
         Circumstance::ReusedPorts => "if a port that was just free is handed out again".to_owned(),
+        Circumstance::StaggeredTimers => {
+            "if the clock ticks between two timers that it sets".to_owned()
+        }
         Circumstance::FullPipe => "if the pipe of its output is full".to_owned(),
         Circumstance::Interleaving(_) => "if its threads are reordered".to_owned(),
         Circumstance::QuickSwitches => "with a short switch interval".to_owned(),

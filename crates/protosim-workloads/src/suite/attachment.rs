@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use protosim_cluster::suite::RunnerVersion;
+use protosim_cluster::suite::{Overlap, RunnerVersion};
 use protosim_engine::control_codes::without_escapes;
 use regex::RegexSet;
 use serde::Deserialize;
@@ -42,7 +42,7 @@ static SUMMARIES: LazyLock<RegexSet> = LazyLock::new(|| {
 
 /// A report in which a plugin describes itself. It gets no answer.
 #[derive(Deserialize)]
-#[serde(tag = "event", rename_all = "lowercase")]
+#[serde(tag = "event", rename_all = "kebab-case")]
 enum Greeting {
     Hello(RunnerVersion),
     Unsupported(RunnerVersion),
@@ -50,6 +50,8 @@ enum Greeting {
     Serialized(RunnerVersion),
     /// The parallel workers that the user has configured would run any two tests at the same time.
     Overlapping,
+    /// They would only do so with tests of different files.
+    OverlappingFiles,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -81,8 +83,8 @@ pub(super) struct Attachments {
     runners: BTreeMap<String, RunnerState>,
     /// The runner that has said hello last. Runners take turns, so all further reports are its own.
     current: Option<String>,
-    /// Whether a plugin has said that the user's workers would run any two tests at the same time.
-    pub(super) has_overlapping_workers: bool,
+    /// The tests that the user's workers would run at the same time, if a plugin has said so.
+    pub(super) overlap: Option<Overlap>,
     has_any_report: bool,
     is_in_test: bool,
 }
@@ -106,7 +108,11 @@ impl Attachments {
                 return true;
             }
             Ok(Greeting::Overlapping) => {
-                self.has_overlapping_workers = true;
+                self.overlap = Some(Overlap::Processes);
+                return true;
+            }
+            Ok(Greeting::OverlappingFiles) => {
+                self.overlap = Some(Overlap::Files);
                 return true;
             }
             Err(_) => return false,

@@ -184,10 +184,10 @@ impl SuiteRunner {
 
     /// The tests that the user's runner would start at the same time.
     pub(super) fn overlap(&self) -> Overlap {
-        if self.attachments.has_overlapping_workers {
-            return Overlap::Processes;
-        }
-        self.launches.first().map(|launch| launch.overlap).unwrap_or_default()
+        let of_command = self.launches.first().map(|launch| launch.overlap);
+        // Each module of a build has its own settings, and the modules take turns.
+        let of_plugin = self.attachments.overlap.filter(|_| self.launches.len() == 1);
+        of_plugin.or(of_command).unwrap_or_default()
     }
 
     fn judge(&mut self, machine: &mut Machine, running: &Running, exited: &Exited) {

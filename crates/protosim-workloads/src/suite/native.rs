@@ -40,11 +40,12 @@ pub enum NativeRunner {
     GoogleTest(Vec<String>),
     /// `cargo test`.
     Cargo(Vec<String>),
-    /// A runner for Node.js. The last word is its option for a pattern of titles.
-    Node(Vec<String>),
+    /// A runner for Node.js. The last word is its option for a pattern of titles. `None` if the
+    /// command has no place for that.
+    Node(Option<Vec<String>>),
     /// Maven.
     Maven(Vec<String>),
-    /// A runner for Node.js or Java whose command has no place for a filter.
+    /// A runner for Java whose command has no place for a filter.
     Unfiltered,
 }
 
@@ -74,7 +75,9 @@ impl NativeRunner {
         let words = match self {
             Self::Pytest(words) => pytest(words, order, &|path| Path::new(path).exists())?,
             Self::Unittest(words) => unittest(words, order)?,
-            Self::Unfiltered | Self::UnittestMain { has_own_arguments: true, .. } => return None,
+            Self::Unfiltered
+            | Self::Node(None)
+            | Self::UnittestMain { has_own_arguments: true, .. } => return None,
             Self::UnittestMain { words, .. } => unittest_main(words, order)?,
             Self::Django { words, options } => django(words, options, order)?,
             Self::Go(words) => go(words, order),
@@ -84,7 +87,7 @@ impl NativeRunner {
                 words
             }
             Self::Cargo(words) => cargo(words, order),
-            Self::Node(words) => [words, &[title_pattern(only_test(order)?)?][..]].concat(),
+            Self::Node(Some(words)) => [words, &[title_pattern(only_test(order)?)?][..]].concat(),
             Self::Maven(words) => {
                 // The other modules lack this test.
                 let lenient = "-Dsurefire.failIfNoSpecifiedTests=false".to_owned();

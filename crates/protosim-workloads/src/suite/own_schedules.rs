@@ -21,6 +21,7 @@ pub(super) struct OwnSchedules {
     /// The tests of a batch that get the delays. `None` if the run has only one test.
     batch: Option<BTreeSet<String>>,
     extreme_draw: Option<ExtremeDraw>,
+    staggers_timers: bool,
     /// What the faults of time zero have set up.
     delays: Delays,
     /// The real time at which the latest test has started.
@@ -48,6 +49,7 @@ impl OwnSchedules {
             schedule: Seed::new(scenario.seed.number() % TestProfile::SEEDS),
             batch: section.batch.clone(),
             extreme_draw,
+            staggers_timers: section.circumstances.contains(&Circumstance::StaggeredTimers),
             delays: Delays::default(),
             started_at: None,
             paused_before: 0,
@@ -78,6 +80,9 @@ impl OwnSchedules {
         let mut answer = format!("run {}", seed >> 32);
         if let Some(ExtremeDraw { after, high }) = self.extreme_draw {
             answer += &format!(" {} {after}", if high { "high" } else { "low" });
+        }
+        if self.staggers_timers {
+            answer += " staggered";
         }
         answer + "\n"
     }

@@ -134,6 +134,7 @@ impl Standalone {
         config.load.boots_runner =
             self.launches.first().is_some_and(|first| first.reporting == Reporting::Plugin);
         config.load.has_python_runner = self.native.as_ref().is_some_and(NativeRunner::is_python);
+        config.load.has_node_runner = matches!(self.native, Some(NativeRunner::Node(_)));
         config.load.bypasses_libc = matches!(self.native, Some(NativeRunner::Go(_)));
         config.date = Some(Date::try_from(USUAL_DAY.to_owned()).expect("a valid day"));
         if let Some(days) = &self.valid_days {

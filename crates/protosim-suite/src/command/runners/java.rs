@@ -20,6 +20,9 @@ pub(super) const RUNNER: Runner = Runner { recognizes: |words| starts(words, &["
 
 const CONSOLE_LAUNCHER: &str = "org.junit.platform.console.ConsoleLauncher";
 
+/// The prefix of Jupiter's settings for parallel tests.
+const PARALLEL: &str = "junit.jupiter.execution.parallel.";
+
 /// The options that precede the user's own, which may override them.
 ///
 /// Every run of a test would repeat the work of the optimizing compiler. And the simulator
@@ -47,8 +50,11 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
         return Ok(Plan::new(vec![process], Reporting::Unknown));
     };
 
-    // `--config` would override the system properties with which the plugin turns this off.
+    // `--config` would override the system properties with which the plugin turns parallel tests
+    // off. So the plugin gets these settings as system properties instead.
+    let mut properties = Vec::new();
     for word in &mut words[main..] {
+        properties.extend(word.find(PARALLEL).map(|start| format!("-D{}", &word[start..])));
         *word = word.replace(".parallel.enabled=true", ".parallel.enabled=false");
     }
 
@@ -62,7 +68,8 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     }
     let class_path = with_plugin(&host.find(&words[0])?, class_path, JUNIT_PLATFORM)?;
     // The last class path wins.
-    words.splice(main..main, ["-cp".to_owned(), class_path]);
+    properties.extend(["-cp".to_owned(), class_path]);
+    words.splice(main..main, properties);
     words.splice(1..1, JVM_OPTIONS.map(str::to_owned));
     process.runners.push(RunnerVersion::named("JUnit Platform"));
     process.label = Some("junit".to_owned());

@@ -107,7 +107,7 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
         print_diagnostic(&format!("note: linters are not run: {}", linters.join(", ")));
         process.variables.insert("PROTOSIM_NODE_LINTERS".to_owned(), linters.join(" "));
     }
-    let native = with_filter(&commands).map_or(NativeRunner::Unfiltered, NativeRunner::Node);
+    let native = NativeRunner::Node(with_filter(&commands));
     let is_serial = is_serial(&commands, &process.runners, &host.directory);
     // Mocha sets this only in its own workers, which the plugin turns off.
     if !is_serial && process.runners[0].runner == "Mocha" {
