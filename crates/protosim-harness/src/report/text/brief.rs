@@ -2,7 +2,7 @@
 //!
 //! A checker puts the most important evidence first, and the context that helps with any failure
 //! comes last. So the parts are first condensed, and then the supporting ones are left out from
-//! the end. A list keeps its first items if there is room for them.
+//! the end. A list keeps some of its items if there is room for them.
 
 use protosim_engine::run::{Description, ListItem, Part};
 
@@ -36,7 +36,7 @@ pub(super) fn text(message: &Description, lines_max: usize) -> String {
             kept[index] = None;
             // An empty line separates two parts.
             let room = (lines_max + excess).saturating_sub(joined(&kept).lines().count() + 1);
-            kept[index] = first_items(&parts[index], room);
+            kept[index] = abridged(&parts[index], room);
             if kept[index].is_none() && is_introduction(&parts[index - 1]) {
                 kept[index - 1] = None;
             }
@@ -46,11 +46,16 @@ pub(super) fn text(message: &Description, lines_max: usize) -> String {
 }
 
 /// As much of a list as fits into `room` lines. `None` if that is no item, or if `part` is no list.
-fn first_items(part: &Part, room: usize) -> Option<String> {
+///
+/// Most of the items come from the end, which in an interleaving shows the race itself.
+fn abridged(part: &Part, room: usize) -> Option<String> {
     let Part::List { title, items } = part else { return None };
+    let gap = ListItem { text: "...".to_owned(), details: Vec::new() };
     (1..items.len()).rev().find_map(|count| {
-        let list = Part::List { title: title.clone(), items: items[..count].to_vec() };
-        let text = format!("{}\n{INDENT}...", condensed(&list));
+        let first = count / 4;
+        let mut items = items.clone();
+        items.splice(first..first + items.len() - count, [gap.clone()]);
+        let text = condensed(&Part::List { title: title.clone(), items });
         (text.lines().count() <= room).then_some(text)
     })
 }
@@ -156,7 +161,8 @@ mod tests {
         let list =
             Part::List { title: Some("Threads:".to_owned()), items: (1..9).map(item).collect() };
         let message = Description::new("It fails.").with(Part::log(["no seat"])).with(list);
-        assert!(text(&message, 8).ends_with("Threads:\n    thread 1\n    thread 2\n    ..."));
+        assert!(text(&message, 8).ends_with("Threads:\n    ...\n    thread 7\n    thread 8"));
+        assert!(text(&message, 10).contains("Threads:\n    thread 1\n    ...\n    thread 6\n"));
         assert!(text(&message, 6).ends_with("no seat"));
     }
 
