@@ -22,7 +22,7 @@ const THREADED = /^(WORKER|FSREQ|FILEHANDLE|DIRHANDLE|ZLIB|GET\w+REQWRAP|(?!HTTP
 // ID or a key stays unique.
 const EXTREME_SHARE = 1000;
 
-// So many timers of a test can be staggered, each by a millisecond.
+// At most this many timers of a test are staggered, each by a millisecond.
 const STAGGERED_MAX = 20;
 // Nothing writes to this, so a wait for it lasts until its timeout.
 const UNCHANGING = new Int32Array(new SharedArrayBuffer(4));

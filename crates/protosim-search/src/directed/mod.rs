@@ -27,7 +27,7 @@ const SHORT_LATENESS: Span = Span::from_ms(250);
 const LATE_TIMERS: u32 = 10;
 const BLOCKED_WRITES: u32 = 5;
 
-/// No other stall of this schedule makes a timer late, which could put two timers back in order.
+/// This schedule also staggers timers. It makes no timer late, which could restore their order.
 const STAGGERED_TIMERS_SCHEDULE: u64 = 1;
 
 /// This schedule also has a full pipe, for the writes that do not block.
