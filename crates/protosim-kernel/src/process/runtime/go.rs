@@ -8,6 +8,7 @@
 //! At an unsafe point, the goroutine yields at its next function call instead.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use super::peek;
 use crate::abi::PROT_WRITE;
@@ -31,6 +32,10 @@ const DEAD: u64 = 6;
 
 /// No larger slice is taken for the list of all goroutines.
 const GOROUTINES_MAX: u64 = 1 << 20;
+
+/// The search for that list reads this many bytes at a time. In Go 1.26, the list is followed by a
+/// buffer of 32 MiB, which takes longer to read than most tests take to run.
+const SEARCH_STEP: u64 = 32 << 10;
 
 /// A run has one of these mean numbers of visits between two yields.
 const VISITS_PER_YIELD: [u64; 4] = [2, 3, 6, 16];
@@ -140,13 +145,25 @@ pub(super) fn find_list(call: &mut Call<'_>) -> Option<u64> {
 
     // The list has no initial value, so it is near the end.
     for range in data.into_iter().rev() {
-        let words = peek::words(call, range.start, (range.end - range.start) / 8)?;
-        for (window, index) in words.windows(3).zip(0..) {
-            let [array, length, capacity] = *window else { continue };
-            let is_slice = 1 < length && length <= capacity && capacity <= GOROUTINES_MAX;
-            if is_slice && array > GOROUTINES_MAX && peek::word(call, array, 0) == Some(main) {
-                return Some(range.start + 8 * index);
+        for start in range.clone().step_by(SEARCH_STEP as usize) {
+            // A slice may begin in the last two words of a step.
+            let end = range.end.min(start + SEARCH_STEP + 16);
+            if let Some(list) = find_slice(call, start..end, main) {
+                return Some(list);
             }
+        }
+    }
+    None
+}
+
+/// The address of a slice in this `range` whose first element is `first`.
+fn find_slice(call: &mut Call<'_>, range: Range<u64>, first: u64) -> Option<u64> {
+    let words = peek::words(call, range.start, (range.end - range.start) / 8)?;
+    for (window, index) in words.windows(3).zip(0..) {
+        let [array, length, capacity] = *window else { continue };
+        let is_slice = 1 < length && length <= capacity && capacity <= GOROUTINES_MAX;
+        if is_slice && array > GOROUTINES_MAX && peek::word(call, array, 0) == Some(first) {
+            return Some(range.start + 8 * index);
         }
     }
     None
