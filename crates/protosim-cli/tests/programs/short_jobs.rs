@@ -47,6 +47,18 @@ fn id_that_is_declared_unique_is_submitted_again() {
 }
 
 #[test_kind::needs(redis)]
+fn connection_to_a_service_on_localhost_is_half_open_only_if_that_service_has_lost_it() {
+    let project = project("python3", "app.py", "");
+    let failover = r#"{"format": 1, "workload": {"requests": 0},
+        "steps": [{"at": "1s", "do": {"outage": {"node": "redis", "silent": true}}, "for": "1s"}]}"#;
+    project.write("failover.json", failover);
+    project.run("run failover.json").has(exit::NO_PROGRESS, &["half-open", "for redis:6379"]);
+
+    project.write("app.py", project.read("app.py").replace("RPUSH jobs", "RPUSH elsewhere"));
+    project.run(CALM).has(exit::NO_PROGRESS, &["jobs-complete"]).lacks("half-open");
+}
+
+#[test_kind::needs(redis)]
 fn test_from_a_procfile_passes_the_doctor() {
     let project = Project::empty("procfile");
     project.write("app.py", include_str!("short_queue.py"));

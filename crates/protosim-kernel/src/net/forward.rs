@@ -27,20 +27,12 @@ impl Flows {
     /// The ends of an outgoing packet in the network.
     pub(super) fn outward(&mut self, config: &Config, ends: Ends, is_udp: bool) -> Ends {
         let Ends { local, remote } = ends;
-        let rule = config.forwards.iter().find(|rule| {
-            let ip = *rule.from.ip();
-            let has_address =
-                remote.ip() == ip || ip.is_unspecified() && is_own(config, remote.ip());
-            has_address && rule.from.port() == remote.port() && rule.is_udp == is_udp
-        });
-
-        let Some(rule) = rule else {
+        let Some(target) = target(config, remote, is_udp) else {
             // A direct flow may reuse the ends of an old translated one.
             self.originals.remove(&ends);
             return ends;
         };
-        let outer =
-            Ends { local: (config.interfaces[0], local.port()).into(), remote: rule.to.into() };
+        let outer = Ends { local: (config.interfaces[0], local.port()).into(), remote: target };
         self.originals.insert(outer, ends);
         outer
     }
@@ -49,4 +41,14 @@ impl Flows {
     pub(super) fn inward(&self, ends: Ends) -> Ends {
         self.originals.get(&ends).copied().unwrap_or(ends)
     }
+}
+
+/// The real receiver of the packets that a program sends to `address`, if that port is forwarded.
+pub(super) fn target(config: &Config, address: SocketAddr, is_udp: bool) -> Option<SocketAddr> {
+    let rule = config.forwards.iter().find(|rule| {
+        let ip = *rule.from.ip();
+        let has_address = address.ip() == ip || ip.is_unspecified() && is_own(config, address.ip());
+        has_address && rule.from.port() == address.port() && rule.is_udp == is_udp
+    })?;
+    Some(rule.to.into())
 }

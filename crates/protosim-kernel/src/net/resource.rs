@@ -31,7 +31,7 @@ pub(crate) fn describe(kernel: &Kernel, file: FileId) -> Resource {
             let socket = &kernel.net.tcp.sockets[key];
             match &socket.connection {
                 _ if socket.is_listening() => Resource::Listener { backlog: socket.unaccepted() },
-                Some(connection) => Resource::Connection(connection.status()),
+                Some(connection) => Resource::Connection(connection.status(&kernel.config)),
                 None => Resource::Other("an unconnected socket"),
             }
         }
@@ -59,12 +59,16 @@ pub(crate) fn describe(kernel: &Kernel, file: FileId) -> Resource {
 /// All TCP connections that can still carry data, including those that no process has accepted.
 pub(crate) fn connections(kernel: &Kernel) -> Vec<ConnectionStatus> {
     let all = kernel.net.tcp.sockets.iter().filter_map(|(_, socket)| socket.connection.as_ref());
-    all.filter(|connection| !connection.is_over()).map(|connection| connection.status()).collect()
+    all.filter(|connection| !connection.is_over())
+        .map(|connection| connection.status(&kernel.config))
+        .collect()
 }
 
 pub(crate) fn slow_timers(kernel: &Kernel) -> Vec<SlowTimer> {
     let sockets = kernel.net.tcp.sockets.iter();
     sockets
-        .filter_map(|(_, socket)| socket.connection.as_ref()?.slow_timer(&socket.common.options))
+        .filter_map(|(_, socket)| {
+            socket.connection.as_ref()?.slow_timer(&kernel.config, &socket.common.options)
+        })
         .collect()
 }

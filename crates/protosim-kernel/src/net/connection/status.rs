@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 
 use super::{Connection, State};
 use crate::clock::Nanos;
-use crate::net::Packet;
+use crate::config::Config;
+use crate::net::{Packet, forward};
 
 /// One end of a TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionStatus {
-    /// The address of the other end.
+    /// The address of the other end. Behind a forwarded port, this is the real receiver.
     pub peer: SocketAddr,
     /// Whether this end has called `connect`.
     pub is_outgoing: bool,
@@ -47,11 +48,11 @@ impl Connection {
         (is_idle && !self.is_outgoing).then_some((self.own_tag, self.peer_tag))
     }
 
-    pub(in crate::net) fn status(&self) -> ConnectionStatus {
+    pub(in crate::net) fn status(&self, config: &Config) -> ConnectionStatus {
         let written_at = self.sender.written_at;
         let received_at = self.receiver.data_at;
         ConnectionStatus {
-            peer: self.peer,
+            peer: forward::target(config, self.peer, false).unwrap_or(self.peer),
             is_outgoing: self.is_outgoing,
             is_established: self.state == State::Established,
             silent_since: written_at.max(received_at).unwrap_or(self.opened_at),

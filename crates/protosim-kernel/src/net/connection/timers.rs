@@ -7,6 +7,7 @@
 use super::{Connection, ConnectionStatus, Probes, Retry, State};
 use crate::abi::*;
 use crate::clock::{MILLISECOND, Nanos, SECOND};
+use crate::config::Config;
 use crate::net::options::{
     Options, SO_KEEPALIVE, TCP_KEEPCNT, TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_SYNCNT, TCP_USER_TIMEOUT,
 };
@@ -89,11 +90,15 @@ impl Connection {
     }
 
     /// The timer for which a program may be waiting, and which can take minutes.
-    pub(in crate::net) fn slow_timer(&self, options: &Options) -> Option<SlowTimer> {
+    pub(in crate::net) fn slow_timer(
+        &self,
+        config: &Config,
+        options: &Options,
+    ) -> Option<SlowTimer> {
         if self.is_over() || self.is_opening() || self.orphaned_at.is_some() {
             return None;
         }
-        let timer = |kind, at| SlowTimer { connection: self.status(), kind, at };
+        let timer = |kind, at| SlowTimer { connection: self.status(config), kind, at };
         let Some(retry) = self.sender.retry else {
             return Some(timer(SlowTimerKind::Keepalive, self.keepalive_at(options)?));
         };
