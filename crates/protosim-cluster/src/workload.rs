@@ -230,6 +230,12 @@ pub trait Coordinator: Any + Debug + DynClone {
         false
     }
 
+    /// Whether the system has stopped doing its work, so that [`Self::judge`] will report that. The
+    /// final health checks are then skipped.
+    fn has_stalled(&self, world: &World) -> bool {
+        false
+    }
+
     /// Names what it is doing, if `sweep -v` should list that cost apart from the current phase.
     fn activity(&self) -> Option<&'static str> {
         None

@@ -27,6 +27,10 @@ impl Simulation {
     }
 
     pub(super) fn conclude_audits(&mut self) {
+        // They would wait for minutes once more, only to report the same stall under another name.
+        if self.phases.has_stalled(&self.world) {
+            return;
+        }
         // A program may refuse to work with a corrupt file. Such a run has a caveat.
         if !self.drive(|run| has_corrupt_file(run)) {
             self.audit(|observer, run| {

@@ -18,7 +18,7 @@ use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{Ended, Finding, Monitor as _, Notice};
 
-use super::monitor::Run;
+use super::monitor::{Run, World};
 use super::wait::{Wait, has_corrupt_file, unfinished_clients};
 use super::{boot, caveats};
 use crate::cluster::Cluster;
@@ -88,6 +88,10 @@ impl Phases {
 
     pub(super) const fn has_faults(&self) -> bool {
         matches!(self.phase, Phase::Faults { .. })
+    }
+
+    pub(super) fn has_stalled(&self, world: &World) -> bool {
+        self.coordinators.iter().any(|coordinator| coordinator.has_stalled(world))
     }
 
     pub(super) fn begin_draining(&mut self, run: &Run<'_>, config: &Config) {

@@ -99,6 +99,10 @@ impl Coordinator for WorkerTest {
         world.monitor().observer::<JobRecorder>().finished_probe.is_some()
     }
 
+    fn has_stalled(&self, world: &World) -> bool {
+        self.jobs.ledger(&world.monitor().history().entries).has_untaken_probe()
+    }
+
     fn judge(&self, simulation: &mut Simulation) -> Judgement {
         let monitor = simulation.world().monitor();
         let recorder = monitor.observer::<JobRecorder>();

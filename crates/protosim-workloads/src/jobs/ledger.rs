@@ -219,6 +219,11 @@ impl Ledger {
         self.drained.as_ref().map(|drained| self.duplicated(drained)).unwrap_or_default()
     }
 
+    /// Whether the latest probe has had all its time, and no worker has done it.
+    pub(super) fn has_untaken_probe(&self) -> bool {
+        self.drained.is_some() && self.is_overdue && self.served(self.round).is_none()
+    }
+
     /// The problems that are certain by now, each with its jobs.
     pub(super) fn problems(
         &self,
@@ -226,7 +231,7 @@ impl Ledger {
     ) -> Vec<(Problem, Vec<JobId>)> {
         let Some(drained) = &self.drained else { return Vec::new() };
         let mut problems = Vec::new();
-        if self.is_overdue && self.served(self.round).is_none() {
+        if self.has_untaken_probe() {
             // If not even the first probe is done, the open jobs are stuck for the same reason.
             let mut stuck = if self.round == 0 { self.open(&self.latest) } else { Vec::new() };
             stuck.extend(self.accepted.iter().filter(|job| job.round() == Some(self.round)));
