@@ -125,10 +125,16 @@ impl Transcript {
     }
 
     /// The lines up to `end` that are not routine.
-    fn unusual_lines(&self, end: Time) -> Vec<&Line> {
+    fn unusual_lines(&self, config: &Config, end: Time) -> Vec<&Line> {
+        // The housekeeping of a trusted dependency would crowd out the lines of the application.
+        let is_housekeeping = |line: &Line| {
+            line.kind == LineKind::Log
+                && config.machines[line.node.index()].is_trusted
+                && !output::is_error(&line.text)
+        };
         let mut seen = BTreeSet::new();
         let mut lines = Vec::new();
-        for line in self.lines.iter().filter(|line| line.at <= end) {
+        for line in self.lines.iter().filter(|line| line.at <= end && !is_housekeeping(line)) {
             let gist = gist(&line.text);
             if !line.is_log() || !self.routine.contains(&gist) && seen.insert((line.node, gist)) {
                 lines.push(line);
@@ -142,8 +148,8 @@ impl Transcript {
     }
 
     /// The last few unusual lines of each kind, and the first errors, in the order of their times.
-    fn select(&self, end: Time) -> Vec<&Line> {
-        let lines = &self.unusual_lines(end);
+    fn select(&self, config: &Config, end: Time) -> Vec<&Line> {
+        let lines = &self.unusual_lines(config, end);
         let last = |kind, count| {
             (0..lines.len()).rev().filter(move |index| lines[*index].kind == kind).take(count)
         };
@@ -175,7 +181,7 @@ impl Transcript {
             };
             TimedLine::new(*at, Some(name.to_owned()), text)
         };
-        let events = self.select(end).into_iter().map(line).collect();
+        let events = self.select(config, end).into_iter().map(line).collect();
         Part::Timeline { title: Some("Commands and unusual log lines".to_owned()), events }
     }
 }

@@ -523,8 +523,10 @@ impl Ending {
         if failing >= self.within {
             let command = self.queue[0].function();
             let within = self.within;
-            let headline = format!("`{command}` fails for {within} without faults:");
-            let message = Description::new(headline).with(Part::log(error.lines()));
+            let headline = format!("`{command}` fails for {within} without faults.");
+            let message = Description::new(headline)
+                .with(Part::prose("Its last error:"))
+                .with(Part::log(error.lines()));
             let kind = FindingKind::NoProgress;
             let place = reason::with_status(format!("`{command}` fails"), error);
             machine.emit(Event::violated(kind, REQUESTS_ANSWERED, place, message));
