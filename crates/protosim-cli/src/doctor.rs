@@ -30,6 +30,9 @@ const TIMER_MIN: Span = Span::from_secs(5);
 /// The seeds whose time gives the cost of a lap. They have planned faults in each fault mix.
 const LAP_SEEDS: [u64; 3] = [3, 13, 18];
 
+/// No further one of those seeds begins after this real time.
+const LAP_TIMING_MAX: Span = Span::from_secs(10);
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
@@ -62,9 +65,10 @@ pub(crate) struct DoctorRecord {
     run_ms: u64,
     /// The number of runs that try each planned fault once.
     lap_runs: u64,
-    /// The time that all `lap_runs` take on one core, in milliseconds, estimated from three runs.
+    /// The time that all `lap_runs` take on one core, in milliseconds, estimated from up to three
+    /// runs.
     lap_ms: u64,
-    /// The seeds that failed among the three runs timed for `lap_ms`. `protosim run --seed N`
+    /// The seeds that failed among the runs timed for `lap_ms`. `protosim run --seed N`
     /// reports each failure.
     failed_seeds: Vec<u64>,
     /// What the file allows, or leaves untested.
@@ -144,12 +148,14 @@ impl DoctorRecord {
         }
         let mut runner = Runner::new(cluster);
         let stopwatch = Stopwatch::start();
-        for scenario in &scenarios {
+        let mut timed = 0;
+        for scenario in scenarios.iter().take_while(|_| stopwatch.ns() < LAP_TIMING_MAX.as_ns()) {
+            timed += 1;
             if runner.run_with(scenario, Watch::default()).0.finding().is_some() {
                 self.failed_seeds.push(scenario.seed.number());
             }
         }
-        self.lap_ms = stopwatch.ns() / 1_000_000 * self.lap_runs / LAP_SEEDS.len() as u64;
+        self.lap_ms = stopwatch.ns() / 1_000_000 * self.lap_runs / timed.max(1);
     }
 
     fn text(&self, verdict: &Verdict) -> String {
