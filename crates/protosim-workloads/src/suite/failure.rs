@@ -141,7 +141,16 @@ fn error(lines: &[&str]) -> Option<String> {
     let go = || lines.iter().rev().find_map(|line| Some(line.split_once("_test.go:")?.1));
     let line =
         pytest().or_else(|| tap_error(lines)).or_else(go_panic).or_else(exception).or_else(go);
-    line.or_else(|| end_of_traceback(lines)).or_else(|| lines.first().copied()).map(summary)
+    let line = line.or_else(|| end_of_traceback(lines)).or_else(|| error_in_go_helper(lines));
+    line.or_else(|| lines.first().copied()).map(summary)
+}
+
+/// The last line of `t.Fatal` or `t.Error` in a file that is no test, such as `testing.go:705: ...`.
+fn error_in_go_helper<'a>(lines: &[&'a str]) -> Option<&'a str> {
+    lines.iter().rev().find_map(|line| {
+        let (file, rest) = line.trim_start().split_once(".go:")?;
+        (!file.contains(' ')).then_some(rest)
+    })
 }
 
 /// The exception below the last frame of Python. Its class may have any name, such as `Empty`.
@@ -219,6 +228,13 @@ mod tests {
         let mut lines = chained.clone();
         drop_frames_of_python(&mut lines);
         assert_eq!(lines, chained);
+    }
+
+    #[test]
+    fn error_in_a_helper_of_go_is_not_mistaken_for_the_log_around_it() {
+        let output =
+            "[DEBUG] connecting\n    testing.go:705: peer mismatch\n[INFO] node.go:9 stops";
+        assert_eq!(place("a", output, Exposure::Delays), "`a`: peer mismatch");
     }
 
     #[test]
