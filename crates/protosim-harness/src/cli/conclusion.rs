@@ -21,6 +21,7 @@ use super::shrinking::{Shrinking, limit_trials};
 use super::{ADVANCED, CliError, Output, deadline, github, junit, print_diagnostic};
 use crate::report::additions::Fields;
 use crate::report::color::Palette;
+use crate::report::effects::Row;
 use crate::report::groups::{self, Group};
 use crate::report::html;
 use crate::report::json::{FindingRecord, MessageRecord, SweepRecord};
@@ -244,7 +245,7 @@ impl Conclusion<'_> {
             if due > 0
                 && let Some(failure) = entry.unreported
             {
-                let text = self.report_in_turn(failure, due, "", &mut entry.record);
+                let text = self.report_in_turn(failure, due, &[], &mut entry.record);
                 self.args.output.print_text(&format!("{text}\n"))?;
                 due -= 1;
             }
@@ -259,7 +260,7 @@ impl Conclusion<'_> {
         &self,
         failure: &Failure,
         due: usize,
-        cause: &str,
+        cause: &[Row],
         record: &mut FindingRecord,
     ) -> String {
         let Self { system, budget, .. } = *self;
@@ -352,7 +353,7 @@ impl Conclusion<'_> {
         &self,
         failure: &Failure,
         default_limit: Span,
-        cause: &str,
+        cause: &[Row],
         record: &mut FindingRecord,
     ) -> String {
         let default_limit = if self.is_slice { Span::ZERO } else { default_limit };
@@ -364,14 +365,13 @@ impl Conclusion<'_> {
         &self,
         failure: &Failure,
         limit: Span,
-        cause: &str,
+        cause: &[Row],
         record: &mut FindingRecord,
     ) -> String {
         let _meter = ThreadMeter::start(self.system, Purpose::Explain);
         // Zero turns off only the shrinking.
         let enforced = if limit.is_zero() { DEFAULT_SHRINK_LIMIT } else { limit };
-        let mut report = limit_trials(self.system, enforced, || self.explain(failure, limit));
-        cause.clone_into(&mut report.context.cause);
+        let report = limit_trials(self.system, enforced, || self.explain(failure, limit, cause));
         let text = if self.args.verbose {
             report.text(0, Palette::Ansi)
         } else {
@@ -393,7 +393,7 @@ impl Conclusion<'_> {
         &self,
         failure: &Failure,
         limit: Span,
-        cause: &str,
+        cause: &[Row],
         record: &mut FindingRecord,
     ) -> String {
         let stopwatch = Stopwatch::start();
@@ -424,7 +424,7 @@ impl Conclusion<'_> {
 
     /// The report of a failure. Shrinks it, unless the directory has a shrunk scenario of its
     /// signature.
-    fn explain(&self, failure: &Failure, limit: Span) -> Report<'_> {
+    fn explain(&self, failure: &Failure, limit: Span, cause: &[Row]) -> Report<'_> {
         let Self { system, directory, .. } = *self;
         let failure_directory = directory.path.join(artefacts::directory_of(failure));
         let shrunk = artefacts::shrunk_failure(&directory.path, failure.finding.signature());
@@ -453,6 +453,7 @@ impl Conclusion<'_> {
             let shrinking = Shrinking { system, jobs: self.jobs, limit, runs_max: u64::MAX, out };
             if let Ok(shrunk) = shrinking.run(&scenario, &is_same) {
                 let mut report = super::shrink::report(system, &shrunk, stopwatch.ns());
+                report.context.cause = cause.to_vec();
                 report.context.next_steps.extend(self.by_seed(failure));
                 directory.warn(report.write_file(out));
                 report.mention_page(&out.with_extension("html"));
@@ -481,6 +482,7 @@ impl Conclusion<'_> {
         } else {
             self.unconfirmed(failure, scenario, outcome)
         };
+        report.context.cause = cause.to_vec();
         report.context.next_steps.extend(self.by_seed(failure));
         if path.exists() {
             report.add_file(&path);

@@ -18,7 +18,7 @@ use protosim_engine::system::System;
 pub(crate) use self::sweep::effort;
 pub(super) use self::sweep::tested;
 pub use self::sweep::{search_time, sweep};
-use super::effects;
+use super::effects::{self, Row};
 use super::searched::reservation_rows;
 use super::summary::Unmet;
 use crate::explain::{Cause, Explanation};
@@ -137,7 +137,7 @@ pub struct FailureContext {
     /// The events that led to it.
     pub explanation: Explanation,
     /// Rows about the cause and its remedy, if the command has established them itself.
-    pub cause: String,
+    pub cause: Vec<Row>,
     /// What the user can do next, the most useful step first.
     pub next_steps: Vec<NextStep>,
 }
@@ -276,7 +276,9 @@ fn test_subject(finding: &Finding) -> &str {
 
 /// The rows at the end of the report of a run that has not passed.
 fn closing(outcome: &Outcome, context: &FailureContext) -> String {
-    let mut text = format!("\n{}{}", context.cause, not_simulated(outcome));
+    let mut text = "\n".to_owned();
+    text.extend(context.cause.iter().map(|(label, value)| row(label, value)));
+    text += &not_simulated(outcome);
     for NextStep { label, command, advice } in context.next_steps.iter().take(NEXT_STEPS_SHOWN) {
         text += &row(label, advice.as_ref().unwrap_or(command));
     }

@@ -2,7 +2,6 @@
 
 use protosim_engine::format::count;
 use protosim_harness::report::effects::Row;
-use protosim_harness::report::text::row;
 
 use crate::diagnosis::Cause;
 use crate::summary::TestSummary;
@@ -13,15 +12,16 @@ pub(super) const CUT_SHORT: &str =
     "the experiments ran out of time, so some conditions may be unnecessary (see --shrink-limit)";
 
 /// The lines about its cause in the report of a failure.
-pub(super) fn rows(cause: &Cause) -> String {
-    let mut text = row("cause", &format!("{}: {}", cause.class.name(), cause.condition));
+pub(super) fn rows(cause: &Cause) -> Vec<Row> {
+    let mut rows = vec![("cause", format!("{}: {}", cause.class.name(), cause.condition))];
     if cause.is_cut_short {
-        text += &row("", CUT_SHORT);
+        rows.push(("", CUT_SHORT.to_owned()));
     }
     if let Some(command) = &cause.native_command {
-        text += &row("natively", command);
+        rows.push(("natively", command.clone()));
     }
-    text + &row("remedy", cause.class.remedy())
+    rows.push(("remedy", cause.class.remedy().to_owned()));
+    rows
 }
 
 /// In how many runs each thing was varied.

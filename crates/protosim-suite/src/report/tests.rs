@@ -109,7 +109,8 @@ fn cause_says_if_its_experiments_ran_out_of_time() {
         let cause = Cause { is_cut_short, ..cause(CauseClass::Order, &[]) };
         let mut searched = search_of(&["a"]);
         searched.add_with_cause(Run::new(2).fails("a"), cause.clone());
-        for text in [summary_text(&searched, &[]), causes::rows(&cause)] {
+        let report = causes::rows(&cause).into_iter().map(|(_, text)| text).collect();
+        for text in [summary_text(&searched, &[]), report] {
             assert_eq!(text.contains("ran out of time"), is_cut_short, "{text}");
         }
     }

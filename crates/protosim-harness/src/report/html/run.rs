@@ -66,6 +66,8 @@ pub fn run(
             "properties": programs.properties,
             "caveats": outcome.caveats().collect::<Value>(),
             "suspects": lines(suspects),
+            // The labels and texts of the proven cause and its remedy.
+            "diagnosis": context.cause,
             "command": system.names().command,
             "scenario": scenario,
             "tested_command": system.tested_command,

@@ -58,7 +58,14 @@ function contradiction(run, diagram) {
   const { headline, property, parts } = run.finding;
   const title = make("h1", {}, withCode(headline || property));
   // The evidence can fill a screen, so the cause comes first, as in the terminal.
-  return make("div", { class: "contradiction" }, title, suspects(run, diagram), evidence(parts, run));
+  return make("div", { class: "contradiction" }, title, diagnosis(run), suspects(run, diagram), evidence(parts, run));
+}
+
+/** The cause that experiments have proven, and its remedy. */
+function diagnosis(run) {
+  if (!run.programs?.diagnosis.length) return null;
+  const row = ([label, text]) => [make("dt", {}, label), make("dd", {}, withCode(text))];
+  return make("dl", { class: "diagnosis" }, run.programs.diagnosis.flatMap(row));
 }
 
 /** The likely cause of a failure of programs. */
