@@ -230,8 +230,7 @@ pub trait Coordinator: Any + Debug + DynClone {
         false
     }
 
-    /// Whether the system has stopped doing its work, so that [`Self::judge`] will report that. The
-    /// final health checks are then skipped.
+    /// Whether the system has stopped doing its work, so that [`Self::judge`] will report that.
     fn has_stalled(&self, world: &World) -> bool {
         false
     }

@@ -11,6 +11,12 @@ use crate::oracle::{Checked, Property};
 use crate::pool::lock;
 
 impl Simulation {
+    /// Whether a workload has seen the system stop doing its work, and will report that.
+    #[must_use]
+    pub fn has_stalled(&self) -> bool {
+        self.phases.has_stalled(&self.world)
+    }
+
     pub(super) fn next_inspection(&self) -> Option<Time> {
         let observers = self.world.monitor().record.observers.all.iter();
         observers.filter_map(|observer| observer.next_inspection()).min()
@@ -27,10 +33,6 @@ impl Simulation {
     }
 
     pub(super) fn conclude_audits(&mut self) {
-        // They would wait for minutes once more, only to report the same stall under another name.
-        if self.phases.has_stalled(&self.world) {
-            return;
-        }
         // A program may refuse to work with a corrupt file. Such a run has a caveat.
         if !self.drive(|run| has_corrupt_file(run)) {
             self.audit(|observer, run| {

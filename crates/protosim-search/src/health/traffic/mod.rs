@@ -63,6 +63,10 @@ impl Observer for IdleTraffic {
 
     fn conclude(&mut self, simulation: &mut Simulation) -> Audit {
         let Some(origin) = &self.origin else { return Ok(Vec::new()) };
+        // Six more minutes of silence would only report the same stall under another name.
+        if simulation.has_stalled() {
+            return Ok(Vec::new());
+        }
         let period_max = self.period_max.unwrap_or_else(|| period_max(simulation.config()));
         let mut twin = origin.borrow_mut().fork();
         twin.heal();
