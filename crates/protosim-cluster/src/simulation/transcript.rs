@@ -126,23 +126,21 @@ impl Transcript {
 
     /// The lines up to `end` that are not routine.
     fn unusual_lines(&self, config: &Config, end: Time) -> Vec<&Line> {
-        // The housekeeping of a trusted dependency would crowd out the lines of the application.
-        let is_housekeeping = |line: &Line| {
-            line.kind == LineKind::Log
-                && config.machines[line.node.index()].is_trusted
-                && !output::is_error(&line.text)
-        };
         let mut seen = BTreeSet::new();
         let mut lines = Vec::new();
-        for line in self.lines.iter().filter(|line| line.at <= end && !is_housekeeping(line)) {
+        for line in self.lines.iter().filter(|line| line.at <= end) {
             let gist = gist(&line.text);
             if !line.is_log() || !self.routine.contains(&gist) && seen.insert((line.node, gist)) {
                 lines.push(line);
             }
         }
-        // Stack traces would crowd out the errors.
+        // Stack traces, and the housekeeping of trusted dependencies, would crowd out the errors.
+        let is_minor = |line: &Line| {
+            let is_trusted = config.machines[line.node.index()].is_trusted;
+            output::is_indented(&line.text) || is_trusted && !output::is_error(&line.text)
+        };
         if lines.iter().filter(|line| line.kind == LineKind::Log).count() > LOGS {
-            lines.retain(|line| line.kind != LineKind::Log || !output::is_indented(&line.text));
+            lines.retain(|line| line.kind != LineKind::Log || !is_minor(line));
         }
         lines
     }
