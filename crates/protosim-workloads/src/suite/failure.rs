@@ -149,7 +149,10 @@ fn error(lines: &[&str]) -> Option<String> {
 fn error_in_go_helper<'a>(lines: &[&'a str]) -> Option<&'a str> {
     lines.iter().rev().find_map(|line| {
         let (file, rest) = line.trim_start().split_once(".go:")?;
-        (!file.contains(' ')).then_some(rest)
+        let (number, error) = rest.split_once(": ")?;
+        // Loggers and stack traces name files too, but not in this form.
+        let is_file = file.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
+        (is_file && number.parse::<u32>().is_ok()).then_some(error)
     })
 }
 
@@ -232,8 +235,10 @@ mod tests {
 
     #[test]
     fn error_in_a_helper_of_go_is_not_mistaken_for_the_log_around_it() {
-        let output =
-            "[DEBUG] connecting\n    testing.go:705: peer mismatch\n[INFO] node.go:9 stops";
+        let output = "[DEBUG] connecting
+            testing.go:705: peer mismatch
+            [INFO] node.go:9: stopping
+            {\"caller\":\"node.go:9\", \"message\": \"stopped\"}";
         assert_eq!(place("a", output, Exposure::Delays), "`a`: peer mismatch");
     }
 
