@@ -73,7 +73,7 @@ fn failure_report_has_verdict_evidence_and_commands() {
             passing: Some(Passing { part: "1".to_owned(), without: crash, instead: Vec::new() }),
             decision: Some(Decision { at_ns: Some(1_201_000_000), runs: 20, curve }),
         },
-        cause: String::new(),
+        cause: Vec::new(),
         next_steps: [vec![reproduce], system.next_steps(path, &outcome)].concat(),
     };
     let text = text::run(&system, &outcome, 0, &context, Palette::Plain);
