@@ -147,6 +147,13 @@ fn directory_of_a_failure_stands_for_its_shrunk_scenario() {
     assert_eq!(replay(directory.path(), &["latest", "--exact"]).code, 10);
     let again = run_in(directory.path(), &["shrink", "latest"]);
     assert!(again.said.contains("shrunk.json is already shrunk"), "{again:?}");
+
+    // A fault that now misses its moment.
+    let missed = r#"{ "format": 1, "steps": [{ "do": { "crash": { "node": "r0" } },
+        "on": { "moment": "event", "kind": "Prepared", "nth": 9999 } }] }"#;
+    fs::write(failure.join("shrunk.json"), missed).unwrap();
+    let printed = replay(directory.path(), &["latest"]).printed;
+    assert!(printed.contains("but 1 step did nothing"), "{printed}");
 }
 
 #[test]

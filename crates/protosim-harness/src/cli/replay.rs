@@ -89,7 +89,9 @@ impl ScenarioFile {
         });
         let unmet = regressions::unmet(system, &self.path, &self.scenario, outcome);
         let changes = environment::changes(system, &self.path.with_file_name(ENVIRONMENT));
-        Replay { file: self, system, verdict: outcome.verdict.clone(), unmet, comparison, changes }
+        let verdict = outcome.verdict.clone();
+        let unfired = outcome.unfired.len() as u64;
+        Replay { file: self, system, verdict, unfired, unmet, comparison, changes }
     }
 }
 
@@ -193,6 +195,8 @@ pub(super) struct Replay<'a> {
     file: ScenarioFile,
     system: &'a System,
     verdict: Verdict,
+    /// The number of steps that did nothing.
+    unfired: u64,
     /// How the run differs from what its scenario expects.
     unmet: Option<Unmet>,
     /// `None` without a recording.
@@ -310,7 +314,16 @@ impl Replay<'_> {
         } else if matches!(self.comparison, Some(Comparison::Equal { .. })) {
             row("differs", "the same events passed: the test has changed, or is not deterministic")
         } else {
-            row("passes", "this scenario no longer fails. A new sweep shows whether others do")
+            let result = match self.unfired {
+                0 => {
+                    "this scenario no longer fails. A new sweep shows whether others do".to_owned()
+                }
+                steps => format!(
+                    "this scenario no longer fails, but {} did nothing, so the bug may remain",
+                    counted(steps, "step")
+                ),
+            };
+            row("passes", &result)
                 + &row("next", &format!("{} sweep --duration 1m", self.system.names().command))
         };
         if path.ends_with(SHRUNK) {
