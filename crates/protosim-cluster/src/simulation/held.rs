@@ -19,6 +19,9 @@ const MAX_FRAMES: usize = 8;
 const MAX_OVERTAKERS: usize = 4;
 const MAX_CALLS: usize = 6;
 
+/// Linux may wake any thread this late.
+const BRIEF_HOLD: Span = Span::from_us(50);
+
 /// The C library makes these system calls in each new thread, so they explain nothing.
 const CALLS_OF_NEW_THREADS: [&str; 2] = ["rseq", "set_robust_list"];
 
@@ -68,8 +71,15 @@ pub(super) fn are_recorded(scenario: &Scenario) -> bool {
 pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
     let kernel = &node.machine.kernel;
     let machine = &node.supervisor().config.name;
-    let mut parts = Vec::new();
+    let mut parts = Vec::from_iter(precedence(node, scenario).map(Part::prose));
     for HeldThread { thread, at, span, stack, script, others, .. } in kernel.held_threads() {
+        let is_for_wait = matches!(at, HeldAt::Place(place)
+            if Activation::named(place).is_some_and(Activation::is_wait_of_other_thread));
+        // Such a schedule also holds the idle threads of Go, and any thread just before a wait ends.
+        let is_brief = *span < BRIEF_HOLD.as_ns();
+        if is_for_wait && (is_brief || is_in_go_runtime(&kernel.describe(stack))) {
+            continue;
+        }
         let span = format::seconds(Span::from_ns(*span));
         let mut text = format!("On {machine}, {thread} was held for {span}");
         if *at == HeldAt::Place(Activation::Start.name()) {
@@ -91,9 +101,7 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
                 text += ", along with its whole process,";
             } else if *at == HeldAt::Place(Activation::Output.name()) {
                 text += " after a write to its output, as if that pipe were full,";
-            } else if let HeldAt::Place(place) = at
-                && Activation::named(place).is_some_and(Activation::is_wait_of_other_thread)
-            {
+            } else if is_for_wait {
                 text += ", until a sleep or a timeout had ended,";
             }
             let native = kernel.describe(stack);
@@ -129,6 +137,25 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
     parts.dedup();
     parts.extend(starvation(node, scenario).map(Part::prose));
     parts
+}
+
+/// Explains the fixed order in which a directed schedule runs the threads of a test. That order alone may
+/// cause the failure, without any hold.
+fn precedence(node: &Node, scenario: &Scenario) -> Option<&'static str> {
+    if !node.supervisor().config.is_client() {
+        return None;
+    }
+    scenario.steps.iter().find_map(|step| {
+        let Fault::Stall { at: Some(place), .. } = step.action.fault()? else { return None };
+        let moment = Activation::named(place).filter(|moment| moment.is_wait_of_other_thread())?;
+        Some(if moment == Activation::OlderWaits {
+            "In this schedule, older threads always run first. So work that the test hands to \
+             another thread is late."
+        } else {
+            "In this schedule, newer threads always run first. So work that the test hands to \
+             another thread may be done before the test's next line."
+        })
+    })
 }
 
 /// Points out holds of a test's threads that are so long that a user may accept the failure.

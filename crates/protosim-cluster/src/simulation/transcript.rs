@@ -29,6 +29,9 @@ const COMMANDS: usize = 6;
 const REMARKS: usize = 6;
 const DAMAGES: usize = 2;
 
+/// With these lines, `go test` only says which test runs, and that it fails.
+const GO_STATUS: [&str; 2] = ["=== RUN", "--- FAIL"];
+
 /// Longer lines are abridged.
 const MAX_CHARS: usize = 240;
 
@@ -168,8 +171,9 @@ impl Transcript {
         chosen.into_iter().map(|index| lines[index]).collect()
     }
 
-    /// The last commands and the unusual log lines up to `end`.
-    pub(super) fn timeline(&self, config: &Config, end: Time) -> Part {
+    /// The last commands and the unusual log lines up to `end`, except for those that the report has
+    /// `quoted` already.
+    pub(super) fn timeline(&self, config: &Config, end: Time, quoted: &str) -> Part {
         let line = |Line { at, node, text, kind }: &Line| {
             let name = config.name(node.number());
             let text = match kind {
@@ -179,7 +183,12 @@ impl Transcript {
             };
             TimedLine::new(*at, Some(name.to_owned()), text)
         };
-        let events = self.select(config, end).into_iter().map(line).collect();
+        let is_news = |line: &&Line| {
+            let text = line.text.trim();
+            let is_of_runner = text == "FAIL" || GO_STATUS.iter().any(|own| text.starts_with(own));
+            quoted.is_empty() || !line.is_log() || !is_of_runner && !quoted.contains(text)
+        };
+        let events = self.select(config, end).into_iter().filter(is_news).map(line).collect();
         Part::Timeline { title: Some("Commands and unusual log lines".to_owned()), events }
     }
 }

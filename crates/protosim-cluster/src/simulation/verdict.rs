@@ -208,7 +208,9 @@ fn add_context(finding: &mut Finding, world: &World, scenario: &Scenario, has_bo
     message.extend(transcript::settings(cluster, &scenario.cluster));
     // In the experiment of a test command, the only lines are old ones of its test runner.
     if scenario.cluster.experiment.is_none() || cluster.config.command.is_none() {
-        message.push(notes.transcript.timeline(&cluster.config, finding.at));
+        // The message of a failed test has its output already.
+        let quoted = if finding.test.is_some() { message.to_string() } else { String::new() };
+        message.push(notes.transcript.timeline(&cluster.config, finding.at, &quoted));
     }
     let hint = scenario.cluster.date.unwrap_or_default().hint(&message.to_string());
     message.extend(hint.map(Part::prose));
