@@ -23,6 +23,11 @@ pub(crate) fn parts<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> Vec<Pa
     let items = list(graph, &culprits.nodes, &mut shown);
     let mut parts = vec![Part::List { title: Some(heading(culprits).to_owned()), items }];
 
+    if culprits.evidence == Evidence::HalfOpen {
+        let remedy = "Only a read timeout, a heartbeat or a short TCP keepalive would reveal that.";
+        parts.push(Part::prose(remedy));
+    }
+
     let mut printed = Vec::new();
     for node in &shown {
         let frames = frames(&node.thread.stack);

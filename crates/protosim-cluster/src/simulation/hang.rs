@@ -3,7 +3,7 @@
 //! `protosim-hangs` does the analysis, in forks of the machines. Other runs pay nothing for it.
 
 use protosim_engine::engine::NodeIndex;
-use protosim_engine::run::Finding;
+use protosim_engine::run::{Finding, Part};
 use protosim_hangs::{Certainty, Subject};
 
 use super::monitor::World;
@@ -52,7 +52,12 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
     }
     let Some(hang) = protosim_hangs::diagnose(&mut subjects, now, long_wait) else { return };
 
-    finding.message.parts.splice(..0, hang.parts);
+    // An error of the program says more than threads that may just be idle.
+    let parts = &mut finding.message.parts;
+    let is_error = |part: &Part| matches!(part, Part::Log { .. });
+    let is_secondary = hang.certainty == Certainty::Possible && parts.iter().any(is_error);
+    let position = if is_secondary { parts.len() } else { 0 };
+    parts.splice(position..position, hang.parts);
     match hang.certainty {
         Certainty::Possible => {}
         // The wait may be a mere symptom, so it can tell failures apart, but must not merge them.

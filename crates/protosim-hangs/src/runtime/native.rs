@@ -47,8 +47,9 @@ const RUNTIME_FILES: &[&str] = &[
 ];
 const RUNTIME_PREFIXES: &[&str] =
     &["std::", "core::", "alloc::", "test::", "runtime.", "pthread_", "__", "_start", "0x"];
+/// The official builds of Node.js have their sources below `out/..`.
 const LIBRARY_FILES: &[&str] =
-    &["/registry/src/", "/vendor/", "/usr/lib/", "/usr/bin/", "/usr/sbin/"];
+    &["/registry/src/", "/vendor/", "/usr/lib/", "/usr/bin/", "/usr/sbin/", "/out/../deps/"];
 const LIBRARY_PREFIXES: &[&str] =
     &["tokio::", "mio::", "parking_lot", "lock_api::", "crossbeam", "??"];
 
