@@ -108,8 +108,9 @@ impl Coordinator for WorkerTest {
         let recorder = monitor.observer::<JobRecorder>();
         let excuses = Excuses::new(&self.jobs, recorder, simulation.scenario());
         let history = monitor.history();
+        let is_calm = simulation.scenario().steps.iter().all(|step| step.action.fault().is_none());
         let mut judgement = Judgement {
-            findings: self.jobs.findings(&history, &recorder.trail, excuses),
+            findings: self.jobs.findings(&history, &recorder.trail, excuses, is_calm),
             reservations: self.jobs.reservations(&history, excuses),
             properties: self.jobs.properties(),
             ..Judgement::default()

@@ -100,12 +100,14 @@ impl Jobs {
         reservations
     }
 
-    /// One finding for each signature, with the trace of its first job.
+    /// One finding for each signature, with the trace of its first job. A run `is_calm` if it has no
+    /// faults.
     pub(super) fn findings(
         &self,
         history: &History,
         trail: &Trail,
         excuses: Excuses<'_>,
+        is_calm: bool,
     ) -> Vec<Finding> {
         let ledger = self.ledger(&history.entries);
         let problems = ledger.problems(|job| excuses.may_repeat(job));
@@ -117,7 +119,8 @@ impl Jobs {
                 finding.message.headline +=
                     &format!(" The same goes for {}{more}.", others.join(", "));
             }
-            if !ledger.has_results() {
+            // A fault may have stopped the workers before their first job.
+            if !ledger.has_results() && is_calm {
                 finding.message.push(Part::prose(self.hint_without_results()));
             }
             finding.message.extend(trail.timeline(jobs[0], &self.config));
@@ -133,11 +136,10 @@ impl Jobs {
 
     fn hint_without_results(&self) -> &'static str {
         if self.has_command(DONE) {
-            "`done` did not list any jobs. If that also happens without faults, check that it \
-             prints the `{id}` of each finished job."
+            "`done` did not list any jobs. Check that it prints the `{id}` of each finished job."
         } else {
-            "No worker printed `done ID`. If that also happens without faults, let each job print \
-             that line, or call `protosim_job.run(id)`."
+            "No worker printed `done ID`. Let each job print that line, or call \
+             `protosim_job.run(id)`."
         }
     }
 
