@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 /// A pause of this share of a margin counts as the same margin.
 const SAME_MARGIN_PERCENT: u64 = 80;
 
+/// These words are in the condition of a test that keeps polling after a pause, until it gives up.
+pub(super) const IN_VAIN: &str = "it then goes on in vain for";
+
 /// The kinds of causes, the most serious first.
 #[derive(
     Clone,
@@ -173,6 +176,15 @@ pub(crate) struct Cause {
 }
 
 impl Cause {
+    /// What usually fixes its test.
+    pub(crate) fn remedy(&self) -> &'static str {
+        if self.condition.contains(IN_VAIN) {
+            return "If the pause outlasts one of your timeouts, raise it or lower --max-delay. \
+                    Otherwise, see why the system does not recover.";
+        }
+        self.class.remedy()
+    }
+
     /// A cause with its own `condition`, which also needs these circumstances.
     pub(crate) fn new(
         class: CauseClass,

@@ -16,6 +16,7 @@ use protosim_engine::format::wall;
 use protosim_engine::run::Finding;
 
 use super::aftermath::{Aftermath, TICK_SLACK, Timing};
+use super::cause::IN_VAIN;
 use super::simulator::Simulator;
 use super::symptom::{Symptom, exceeded_default_timeout, has_crashed_or_hung};
 use super::{Cause, CauseClass, Diagnosis, OTHER_SEEDS, late_nodes};
@@ -261,7 +262,7 @@ impl Diagnosis<'_> {
 fn consequence(aftermath: Aftermath) -> (CauseClass, String) {
     let (class, text, span) = match aftermath {
         Aftermath::Stuck(span) => (CauseClass::Hang, "all threads then wait for at least", span),
-        Aftermath::Overdue(span) => (CauseClass::Race, "it then goes on in vain for", span),
+        Aftermath::Overdue(span) => (CauseClass::Race, IN_VAIN, span),
         Aftermath::Delayed(span) => (CauseClass::Unknown, "the error follows only after", span),
     };
     (class, format!("and {text} {}", wall(span.as_ns())))

@@ -20,7 +20,7 @@ pub(super) fn rows(cause: &Cause) -> Vec<Row> {
     if let Some(command) = &cause.native_command {
         rows.push(("natively", command.clone()));
     }
-    rows.push(("remedy", cause.class.remedy().to_owned()));
+    rows.push(("remedy", cause.remedy().to_owned()));
     rows
 }
 
