@@ -212,7 +212,9 @@ impl<'a> FailedRun<'a> {
             && !loses_nothing
             && self.points[call].change != FileChange::Create
             && self.is_log(inode);
-        let cause = if tears_record && *problem != Problem::AcknowledgedLost {
+        let cause = if tears_record && self.rewrites_file(call) {
+            Cause::IncompleteNewFile
+        } else if tears_record && *problem != Problem::AcknowledgedLost {
             Cause::TornRecord
         } else if *problem == Problem::Unreadable && !loses_nothing && self.is_unfinished(call) {
             Cause::IncompleteNewFile
@@ -261,7 +263,7 @@ impl<'a> FailedRun<'a> {
         let is_old_file = self.is_old_file(point.inode, opening);
         let cause = match &point.change {
             FileChange::Output => return self.of_early_output(opening),
-            FileChange::Write(_) if self.is_log(point.inode) => {
+            FileChange::Write(_) if self.is_log(point.inode) && !self.rewrites_file(opening) => {
                 if awaits_other_file {
                     Cause::WrongOrder
                 } else {
@@ -430,6 +432,18 @@ impl<'a> FailedRun<'a> {
         self.new.created.contains(path)
             && earlier.next().is_some_and(|point| point.change == FileChange::Create)
             && earlier.all(is_edit)
+    }
+
+    /// Whether a call writes the first contents of a file that replaces an earlier one of its name. Those are
+    /// no record of a log, even if records follow.
+    fn rewrites_file(&self, call: usize) -> bool {
+        let CrashPoint { path, change, .. } = &self.points[call];
+        let creates =
+            |point: &CrashPoint| point.path == *path && point.change == FileChange::Create;
+        let Some(creation) = self.points[..call].iter().rposition(creates) else { return false };
+        matches!(change, FileChange::Write(write) if !write.is_append)
+            && self.points[..creation].iter().any(|point| point.path == *path)
+            && self.points[creation + 1..call].iter().all(is_edit)
     }
 
     /// Whether an inode has data at a call that was complete before: from before the run, or from a
@@ -655,6 +669,13 @@ mod tests {
 
         failures[0].reaction.claims_success = true;
         assert_eq!(causes(&failures), ["IgnoredError t 2-2", "IgnoredError t 3-3"]);
+    }
+
+    #[test]
+    fn log_that_is_written_anew_has_no_torn_record() {
+        let calls = "rename f old, create f, write f, print, append f";
+        let cause = |moment| causes(&failures(calls, &[(moment, error(BRIEFLY_FULL))]));
+        assert_eq!([cause(2), cause(4)], [["IncompleteNewFile f 3-3"], ["TornRecord f 5-5"]]);
     }
 
     #[test]
