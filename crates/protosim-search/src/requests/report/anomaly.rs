@@ -127,11 +127,14 @@ impl Anomaly {
         // Two rival edits may add equal rows to a history, but that is not what is wrong.
         let is_edit = |target: &Target| matches!(target.request.method.as_str(), "PUT" | "PATCH");
         let are_rival_edits = only_one_may_succeed && trial.log.targets.iter().all(is_edit);
+        // Below a limit, equal rows are allowed. So a unique constraint would be the wrong remedy.
+        let exceeds_limit = only_one_may_succeed && trial.log.targets[0].earlier_calls > 0;
+        let may_be_duplicate = !are_rival_edits && !exceeds_limit;
         // The headline describes the first row.
         let leads_with_count = difference.0.first().is_some_and(is_count);
         if !all_succeed(trial) {
             PARTIAL_WRITE
-        } else if difference.has_duplicate() && !are_rival_edits && !leads_with_count {
+        } else if difference.has_duplicate() && may_be_duplicate && !leads_with_count {
             DUPLICATE
         } else if difference.is_empty() || only_one_may_succeed {
             CHECK_THEN_ACT
