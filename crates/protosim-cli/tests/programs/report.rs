@@ -138,6 +138,21 @@ fn page_of_a_test_command_has_no_cluster() {
     assert_eq!(found["others"], 0, "{found}");
 }
 
+#[test_kind::needs(chromium)]
+fn page_of_a_flaky_test_has_its_cause_and_its_remedy() {
+    let project = Project::empty("flaky-page");
+    project.write("test.sh", "test $(od -An -N1 -tu1 /dev/urandom) -lt 128");
+    let output = project.run("test --jobs 1 --seeds 0..16 --fail-on randomness -- sh test.sh");
+    let mut lines = output.exits(exit::SAFETY).text.lines();
+    let page = lines.find_map(|line| line.strip_prefix("  report ")).expect(&output.text);
+    let mut browser = Browser::start(&project.directory.join("target"));
+    browser.open(&project.directory.join(page.trim()));
+    let found = browser.run(&format!("{READER}\nreturn {{ rows: texts('.diagnosis') }};"));
+    assert!(browser.problems().is_empty(), "{:?}", browser.problems());
+    shows(&found, "rows", "randomness: with some random numbers");
+    shows(&found, "rows", "Seed the generator");
+}
+
 /// Finds a failure, and reads its page with `report.js`, which filters the logs by `filter`.
 ///
 /// The likely cause is a guess, and seeds depend on the installed servers. So this takes the first

@@ -59,6 +59,9 @@ pub fn run(
 
     let nodes = NodeIndex::first(outcome.replicas + outcome.clients);
     let Explanation { suspects, causes, violation, passing, decision, .. } = &context.explanation;
+    // As in the terminal: beside a proven cause, the steps of a thread schedule only distract.
+    let is_explained = context.explanation.has_only_thread_faults && !context.cause.is_empty();
+    let [suspects, causes] = if is_explained { [&[][..]; 2] } else { [&suspects[..], &causes[..]] };
     let lines = |causes: &[Cause]| causes.iter().map(line).collect::<Value>();
     let programs = outcome.programs.as_ref().map(|programs| {
         json!({
