@@ -14,7 +14,7 @@ use protosim_harness::report::sweep_context::SweepContext;
 
 use super::SuiteResults;
 use super::causes::CUT_SHORT;
-use crate::diagnosis::{CauseClass, Symptom, error_line};
+use crate::diagnosis::{Cause, CauseClass, Symptom, error_line};
 
 /// A test "always fails" once it has failed this often without a pass.
 pub(crate) const MIN_FAILURES: u64 = 8;
@@ -167,7 +167,12 @@ pub(super) fn rows(results: &SuiteResults, runs: &Summary, context: &SweepContex
         if group.len() > shown {
             rows.push(("", format!("and {} more (-v lists all)", group.len() - shown)));
         }
-        rows.push(("  remedy", class.remedy().to_owned()));
+        let remedy = |verdict: &Verdict<'_>| {
+            let cause = verdict.signatures.first().and_then(|first| results.summary.cause(*first));
+            cause.map_or_else(|| class.remedy(), Cause::remedy)
+        };
+        let remedies = BTreeSet::from_iter(group.iter().map(remedy));
+        rows.extend(remedies.into_iter().map(|text| ("  remedy", text.to_owned())));
     }
     if !warned.is_empty() {
         rows.push(("only warnings", format!("{} (see --fail-on)", warned.join(", "))));
