@@ -7,6 +7,7 @@ use protosim_engine::run::{Finding, Part};
 use protosim_hangs::{Certainty, Subject};
 
 use super::monitor::World;
+use crate::machine::output;
 use crate::property_names::{BECOMES_READY, REQUESTS_ANSWERED};
 
 /// A wait is suspicious once it has taken this share of the time that the test allows for progress.
@@ -54,7 +55,7 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
 
     // An error of the program says more than threads that may just be idle.
     let parts = &mut finding.message.parts;
-    let is_error = |part: &Part| matches!(part, Part::Log { .. });
+    let is_error = |part: &Part| matches!(part, Part::Log { lines } if lines.iter().any(|line| output::is_error(line)));
     let is_secondary = hang.certainty == Certainty::Possible && parts.iter().any(is_error);
     let position = if is_secondary { parts.len() } else { 0 };
     parts.splice(position..position, hang.parts);

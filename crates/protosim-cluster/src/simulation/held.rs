@@ -139,21 +139,21 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
     parts
 }
 
-/// Explains the fixed order in which a directed schedule runs the threads of a test. That order alone may
+/// Explains the order in which a directed schedule runs the threads of a test. That order alone may
 /// cause the failure, without any hold.
 fn precedence(node: &Node, scenario: &Scenario) -> Option<&'static str> {
     if !node.supervisor().config.is_client() {
         return None;
     }
-    scenario.steps.iter().find_map(|step| {
+    scenario.steps.iter().rev().find_map(|step| {
         let Fault::Stall { at: Some(place), .. } = step.action.fault()? else { return None };
         let moment = Activation::named(place).filter(|moment| moment.is_wait_of_other_thread())?;
         Some(if moment == Activation::OlderWaits {
-            "In this schedule, older threads always run first. So work that the test hands to \
-             another thread is late."
+            "This schedule prefers older threads, so work that the test hands to another thread \
+             may be late."
         } else {
-            "In this schedule, newer threads always run first. So work that the test hands to \
-             another thread may be done before the test's next line."
+            "This schedule prefers newer threads, so work that one thread hands to another may be \
+             done before its own next line."
         })
     })
 }

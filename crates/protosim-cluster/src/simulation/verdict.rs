@@ -209,7 +209,9 @@ fn add_context(finding: &mut Finding, world: &World, scenario: &Scenario, has_bo
     // In the experiment of a test command, the only lines are old ones of its test runner.
     if scenario.cluster.experiment.is_none() || cluster.config.command.is_none() {
         // The message of a failed test has its output already.
-        let quoted = if finding.test.is_some() { message.to_string() } else { String::new() };
+        let has_output = finding.test.is_some()
+            && message.parts.iter().any(|part| matches!(part, Part::Log { .. }));
+        let quoted = if has_output { message.to_string() } else { String::new() };
         message.push(notes.transcript.timeline(&cluster.config, finding.at, &quoted));
     }
     let hint = scenario.cluster.date.unwrap_or_default().hint(&message.to_string());

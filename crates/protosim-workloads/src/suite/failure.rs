@@ -150,7 +150,7 @@ fn error_in_go_helper<'a>(lines: &[&'a str]) -> Option<&'a str> {
     lines.iter().rev().find_map(|line| {
         let (file, rest) = line.trim_start().split_once(".go:")?;
         let (number, error) = rest.split_once(": ")?;
-        // Loggers and stack traces name files too, but not in this form.
+        // Stack traces and most loggers name files too, but not in this form.
         let is_file = file.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
         (is_file && number.parse::<u32>().is_ok()).then_some(error)
     })
