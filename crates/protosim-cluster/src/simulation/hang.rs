@@ -55,7 +55,10 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
 
     // An error of the program says more than threads that may just be idle.
     let parts = &mut finding.message.parts;
-    let is_error = |part: &Part| matches!(part, Part::Log { lines } if lines.iter().any(|line| output::is_error(line)));
+    let is_error = |part: &Part| {
+        let Part::Log { lines } = part else { return false };
+        lines.iter().any(|line| output::is_error(line))
+    };
     let is_secondary = hang.certainty == Certainty::Possible && parts.iter().any(is_error);
     let position = if is_secondary { parts.len() } else { 0 };
     parts.splice(position..position, hang.parts);

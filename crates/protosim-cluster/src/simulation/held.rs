@@ -152,8 +152,8 @@ fn precedence(node: &Node, scenario: &Scenario) -> Option<&'static str> {
             "This schedule prefers older threads, so work that the test hands to another thread \
              may be late."
         } else {
-            "This schedule prefers newer threads, so work that one thread hands to another may be \
-             done before its own next line."
+            "This schedule prefers newer threads, so a thread that is handed some work may finish it \
+             before the sender continues."
         })
     })
 }
