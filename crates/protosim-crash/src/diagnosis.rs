@@ -407,7 +407,9 @@ impl<'a> FailedRun<'a> {
             return diagnosis(Cause::NoFileSync, first - 1);
         }
         if is_log {
-            return diagnosis(Cause::TornRecord, first - 1);
+            let is_rewrite = self.rewrites_file(first - 1);
+            let cause = if is_rewrite { Cause::IncompleteNewFile } else { Cause::TornRecord };
+            return diagnosis(cause, first - 1);
         }
         if self.is_unfinished(first - 1) && self.points.iter().any(is_sync) {
             return diagnosis(Cause::IncompleteNewFile, first - 1);
@@ -676,6 +678,10 @@ mod tests {
         let calls = "rename f old, create f, write f, print, append f";
         let cause = |moment| causes(&failures(calls, &[(moment, error(BRIEFLY_FULL))]));
         assert_eq!([cause(2), cause(4)], [["IncompleteNewFile f 3-3"], ["TornRecord f 5-5"]]);
+
+        let torn =
+            |moment| causes(&failures(calls, &[(moment, loses(&["f"], &Landed::TornAt(1)))]));
+        assert_eq!([torn(3), torn(5)], [["IncompleteNewFile f 3-3"], ["TornRecord f 5-5"]]);
     }
 
     #[test]
