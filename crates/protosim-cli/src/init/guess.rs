@@ -136,16 +136,13 @@ pub(super) fn files(draft: &mut Draft) -> Result<()> {
     Ok(())
 }
 
-/// A service such as `tests`, `test-service` or `e2e-runner`, but not `test-db`.
+/// A service such as `tests` or `e2e-runner`, but not `test-db`.
 fn test_service(draft: &Draft) -> Result<Option<String>> {
     let names = match &draft.services {
         Some(names) => names.clone(),
         None => draft.options().service_names()?,
     };
     let is_for_tests = |name: &String| {
-        if name.replace('_', "-") == "test-service" {
-            return true;
-        }
         name != "runner" && name.split(['-', '_', '.']).all(|word| TEST_WORDS.contains(&word))
     };
     Ok(names.into_iter().find(is_for_tests))
