@@ -8,9 +8,18 @@ const fs = require("node:fs");
 const readline = require("node:readline");
 const { pathToFileURL } = require("node:url");
 
+const FRAMES_MAX = 4;
+
 const WARMED_UP = "/tmp/protosim-warmed-up";
 
 const report = (text) => fs.writeSync(1, `protosim-submit ${text}\n`);
+
+// One line with the error and its innermost frames, which tabs separate.
+function describe(error) {
+  const lines = String(error?.stack).split("\n").map((line) => line.trim());
+  const frames = lines.filter((line) => line.startsWith("at ") && !line.includes("node:"));
+  return [String(error).replace(/\s+/g, " "), ...frames.slice(0, FRAMES_MAX)].join("\t");
+}
 
 async function main() {
   // The file must not mistake these for arguments of its own.
@@ -33,7 +42,7 @@ async function main() {
       await submit(job);
       report(`${number} ok`);
     } catch (error) {
-      report(`${number} ${String(error).replace(/\s+/g, " ")}`);
+      report(`${number} ${describe(error)}`);
     }
   });
   report("ready");

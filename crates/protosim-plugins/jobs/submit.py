@@ -17,6 +17,8 @@ from concurrent.futures import ThreadPoolExecutor
 # A thread is reused while it is idle, so only blocked calls need more than one.
 THREADS_MAX = 256
 
+FRAMES_MAX = 4
+
 WARMED_UP = "/tmp/protosim-warmed-up"
 
 
@@ -42,12 +44,22 @@ async def submit(function, job):
         await result
 
 
+def describe(error):
+    """One line with the error and its innermost frames, which tabs separate."""
+    words = " ".join(traceback.format_exception_only(type(error), error)[-1].split())
+    frames = [
+        f"at {frame.f_code.co_name} ({frame.f_code.co_filename}:{line})"
+        for frame, line in traceback.walk_tb(error.__traceback__)
+        if frame.f_code.co_filename != __file__
+    ]
+    return "\t".join([words, *reversed(frames[-FRAMES_MAX:])])
+
+
 async def call(function, number, job):
     try:
         await submit(function, job)
     except Exception as error:
-        words = " ".join(traceback.format_exception_only(type(error), error)[-1].split())
-        report(f"{number} {words}")
+        report(f"{number} {describe(error)}")
     else:
         report(f"{number} ok")
 

@@ -422,7 +422,7 @@ impl Client {
         let Some(Open { operation, .. }) = self.open.take() else { return };
         machine.emit(match outcome.clone() {
             Ok(output) => Event::Returned(Answer::from(output)),
-            Err(reason) => Event::GaveUp(reason),
+            Err(error) => Event::GaveUp(submitter::without_frames(&error).to_owned()),
         });
 
         let Some(ending) = &mut self.ending else {
@@ -528,7 +528,8 @@ impl Ending {
                 .with(Part::prose("Its last error:"))
                 .with(Part::log(error.lines()));
             let kind = FindingKind::NoProgress;
-            let place = reason::with_status(format!("`{command}` fails"), error);
+            let place =
+                reason::with_status(format!("`{command}` fails"), submitter::without_frames(error));
             machine.emit(Event::violated(kind, REQUESTS_ANSWERED, place, message));
             return None;
         }

@@ -71,15 +71,31 @@ pub(super) fn request(machine: &mut Machine, call: u64, job: JobId) {
     }
 }
 
-/// The number of a call and its result, if the line reports them.
+/// The number of a call and its result, if the line reports them. In that line, a tab precedes each
+/// frame of an error.
 pub(super) fn reply(line: &str) -> Option<(u64, Result<(), String>)> {
     let (call, result) = line.split_once(MARKER)?.1.split_once(' ')?;
-    Some((call.parse().ok()?, if result == "ok" { Ok(()) } else { Err(result.to_owned()) }))
+    let result = if result == "ok" { Ok(()) } else { Err(result.replace('\t', "\n    ")) };
+    Some((call.parse().ok()?, result))
+}
+
+/// An error without the frames that [`reply`] has added.
+pub(super) fn without_frames(error: &str) -> &str {
+    error.split_once("\n    at ").map_or(error, |(message, _)| message)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn error_has_a_line_for_each_frame() {
+        let error = "KeyError: 1\n    at put (queue.py:3)".to_owned();
+        let line = "protosim-submit 7 KeyError: 1\tat put (queue.py:3)";
+        assert_eq!(without_frames(&error), "KeyError: 1");
+        assert_eq!(reply(line), Some((7, Err(error))));
+        assert_eq!(reply("protosim-submit 8 ok"), Some((8, Ok(()))));
+    }
 
     #[test]
     fn only_a_file_with_a_name_is_a_function() {
