@@ -7,10 +7,12 @@
 //! | `culprit` | separates the threads that are stuck from the many that are merely idle |
 //! | `report`, `signature` | describe those threads, for a reader and for grouping failures |
 //!
-//! `survivors` uses only the first step, to list the threads that outlive a test.
+//! `survivors` uses only the first step, to list the threads that outlive a test. `asyncio` adds
+//! the tasks of Python to a report, and has no part in the verdict.
 //!
 //! This crate makes no promise of stability.
 
+mod asyncio;
 mod culprit;
 mod graph;
 mod report;
@@ -29,6 +31,7 @@ use protosim_engine::engine::{Span, Time};
 use protosim_engine::run::Part;
 use protosim_kernel::{Job, Machine};
 
+pub use self::asyncio::AsyncioTasks;
 use self::graph::Graph;
 pub use self::runtime::{
     Goroutine, call_site, callers, goroutines, is_in_go_library, is_in_python_library,

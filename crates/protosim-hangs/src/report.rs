@@ -10,7 +10,7 @@ use protosim_kernel::{ConnectionStatus, Resource};
 use crate::culprit::{Culprits, Evidence};
 use crate::graph::{Graph, Node};
 use crate::stack::{Origin, Stack, abbreviated};
-use crate::thread::{Holder, Lock, ThreadId, Wait};
+use crate::thread::{Holder, Lock, Thread, ThreadId, Wait};
 
 /// The most waits in one list. A cycle is always shown in full.
 const MAX_WAITS: usize = 4;
@@ -24,12 +24,14 @@ pub(crate) fn parts<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> Vec<Pa
     let mut parts = vec![Part::List { title: Some(heading(culprits).to_owned()), items }];
 
     if culprits.evidence == Evidence::HalfOpen {
-        let remedy = "Only a read timeout, a heartbeat or a short TCP keepalive would reveal that.";
+        let remedy =
+            "To notice a dead connection, set a read timeout, a heartbeat or a TCP keepalive.";
         parts.push(Part::prose(remedy));
     }
 
     let mut printed = Vec::new();
-    for node in &shown {
+    // The stack of an idle event loop is the same in every program.
+    for node in shown.iter().filter(|node| !is_event_loop_of_library(node.thread)) {
         let frames = frames(&node.thread.stack);
         if !frames.is_empty() && !printed.contains(&frames) {
             printed.push(frames.clone());
@@ -52,6 +54,10 @@ pub(crate) fn parts<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> Vec<Pa
         )));
     }
     parts
+}
+
+fn is_event_loop_of_library(thread: &Thread) -> bool {
+    matches!(thread.wait, Wait::Events(_)) && thread.stack.origin() < Origin::Own
 }
 
 fn heading(Culprits { evidence, nodes, .. }: &Culprits<'_>) -> &'static str {
@@ -239,7 +245,6 @@ mod tests {
     use super::*;
     use crate::culprit::find;
     use crate::test_support::{command, graph, held_by, mutex, stack, thread};
-    use crate::thread::Thread;
 
     fn report(threads: impl IntoIterator<Item = Thread>) -> String {
         let graph = graph([command(threads.into_iter().map(|thread| thread.since_second(0)))]);

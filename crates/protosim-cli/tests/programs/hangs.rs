@@ -95,6 +95,21 @@ fn library_that_deadlocks_in_a_finalizer_has_its_stack_shown() {
     project.run_calm_with_logs().has(exit::NO_PROGRESS, &["in __del__ (pool.py:", "for the lock"]);
 }
 
+#[test]
+fn stuck_event_loop_shows_its_dead_and_its_waiting_tasks() {
+    let source = "import asyncio
+async def produce(orders):
+    raise KeyError('sold out')
+async def main():
+    orders = asyncio.Queue()
+    producer = asyncio.create_task(produce(orders))
+    await orders.get()
+asyncio.run(main())";
+    let project = shop("shop.py", source, "true", "python3 {dir}/shop.py");
+    let parts = ["has died", "KeyError: 'sold out'", "produce (shop.py:3)", "main (shop.py:7)"];
+    run(&project, "refund").has(exit::NO_PROGRESS, &parts);
+}
+
 #[test_kind::needs(go)]
 fn go_hangs_name_goroutines() {
     let build = "GOCACHE=$PWD/target/go CGO_ENABLED=0 go build shop.go";

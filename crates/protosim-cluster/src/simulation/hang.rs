@@ -4,7 +4,7 @@
 
 use protosim_engine::engine::NodeIndex;
 use protosim_engine::run::{Finding, Part};
-use protosim_hangs::{Certainty, Subject};
+use protosim_hangs::{AsyncioTasks, Certainty, Subject};
 
 use super::monitor::World;
 use crate::machine::output;
@@ -19,6 +19,46 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
     let config = &world.monitor().cluster.config;
     let long_wait =
         config.recovery_timeout().min(config.drain_timeout()).percent(LONG_WAIT_PERCENT);
+    let mut subjects = subjects(world, finding);
+    let Some(hang) = protosim_hangs::diagnose(&mut subjects, now, long_wait) else { return };
+
+    // An error of the program says more than threads that may just be idle.
+    let parts = &mut finding.message.parts;
+    let is_error = |part: &Part| {
+        let Part::Log { lines } = part else { return false };
+        lines.iter().any(|line| output::is_error(line))
+    };
+    let is_secondary = hang.certainty == Certainty::Possible && parts.iter().any(is_error);
+    let position = if is_secondary { parts.len() } else { 0 };
+    parts.splice(position..position, hang.parts);
+    match hang.certainty {
+        Certainty::Possible => {}
+        // The wait may be a mere symptom, so it can tell failures apart, but must not merge them.
+        Certainty::Likely if !finding.place.is_empty() => {
+            finding.place += &format!(", {}", hang.signature);
+        }
+        Certainty::Likely | Certainty::Stuck => finding.place = hang.signature,
+    }
+}
+
+/// Adds the asyncio tasks of the suspects to the message. That takes a fork of each Python process,
+/// so trials do without it.
+pub(super) fn add_tasks(world: &mut World, finding: &mut Finding) {
+    let mut tasks = AsyncioTasks::default();
+    for subject in subjects(world, finding).into_iter().filter(|subject| subject.is_suspect) {
+        tasks.collect(subject.name, subject.kernel);
+    }
+    let parts = &mut finding.message.parts;
+    // The waits of threads come first, and the story of a job follows.
+    let position = parts.iter().position(|part| matches!(part, Part::Timeline { .. }));
+    let position = position.unwrap_or(parts.len());
+    parts.splice(position..position, tasks.waits());
+    parts.splice(0..0, tasks.deaths());
+}
+
+/// The running machines.
+fn subjects<'a>(world: &'a mut World, finding: &Finding) -> Vec<Subject<'a>> {
+    let config = &world.monitor().cluster.config;
     let is_about_startup = finding.property == BECOMES_READY;
     // Once a job is accepted, its client has nothing more to do with it.
     let is_about_workers =
@@ -51,23 +91,5 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
             kernel: &mut machine.kernel,
         });
     }
-    let Some(hang) = protosim_hangs::diagnose(&mut subjects, now, long_wait) else { return };
-
-    // An error of the program says more than threads that may just be idle.
-    let parts = &mut finding.message.parts;
-    let is_error = |part: &Part| {
-        let Part::Log { lines } = part else { return false };
-        lines.iter().any(|line| output::is_error(line))
-    };
-    let is_secondary = hang.certainty == Certainty::Possible && parts.iter().any(is_error);
-    let position = if is_secondary { parts.len() } else { 0 };
-    parts.splice(position..position, hang.parts);
-    match hang.certainty {
-        Certainty::Possible => {}
-        // The wait may be a mere symptom, so it can tell failures apart, but must not merge them.
-        Certainty::Likely if !finding.place.is_empty() => {
-            finding.place += &format!(", {}", hang.signature);
-        }
-        Certainty::Likely | Certainty::Stuck => finding.place = hang.signature,
-    }
+    subjects
 }

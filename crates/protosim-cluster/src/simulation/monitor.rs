@@ -12,6 +12,7 @@ use protosim_engine::engine::{
     self, Dropped, Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Packet, Seed, Time,
 };
 use protosim_engine::faults::{Fault, FaultId};
+use protosim_engine::format;
 use protosim_engine::model::process_of;
 use protosim_engine::run::{
     self, Coverage, Finding, LostWrite, MachineFile, NOT_SIMULATED, Totals, intern,
@@ -105,7 +106,7 @@ pub(crate) struct Record {
     pub(super) findings: Vec<Finding>,
     /// Why the simulation could not go on.
     pub(super) aborted: Option<String>,
-    outages: Outages,
+    pub(super) outages: Outages,
     pub(super) lost_writes: Vec<LostWrite>,
     pub(super) observers: ObserverSet,
     /// The number of requests, if a workload counts them itself.
@@ -368,6 +369,14 @@ impl run::Monitor<Programs> for Monitor {
         };
         self.notify(now, &RunEvent::FaultBegins { fault, nodes, id });
         self.run_context.fault_begins(now, fault, nodes, id);
+
+        // Programs log the errors that such a fault causes, but cannot name the fault.
+        if matches!(FaultKind::of(fault), Some(Outage | Partition))
+            && let Some(node) = nodes.iter().next()
+        {
+            let text = format::fault(fault, nodes, self.cluster.config.names);
+            self.notes.transcript.push(now, node, &format!("fault: {text}"), LineKind::Remark);
+        }
 
         // Oracles use these times to tell a lost write from a stale read.
         let outages = &mut self.record.outages;

@@ -137,13 +137,13 @@ impl Transcript {
                 lines.push(line);
             }
         }
-        // Stack traces, and the housekeeping of trusted dependencies, would crowd out the errors.
-        let is_minor = |line: &Line| {
-            let is_trusted = config.machines[line.node.index()].is_trusted;
-            output::is_indented(&line.text) || is_trusted && !output::is_error(&line.text)
+        let is_housekeeping = |line: &Line| {
+            config.machines[line.node.index()].is_trusted && !output::is_error(&line.text)
         };
+        lines.retain(|line| line.kind != LineKind::Log || !is_housekeeping(line));
+        // Stack traces would crowd out the errors.
         if lines.iter().filter(|line| line.kind == LineKind::Log).count() > LOGS {
-            lines.retain(|line| line.kind != LineKind::Log || !is_minor(line));
+            lines.retain(|line| line.kind != LineKind::Log || !output::is_indented(&line.text));
         }
         lines
     }
@@ -194,14 +194,14 @@ impl Transcript {
 }
 
 /// A paragraph with what the seed has drawn for the cluster, if anything.
-pub(super) fn settings(cluster: &Cluster, section: &Section) -> Option<Part> {
+pub(super) fn settings(cluster: &Cluster, section: &Section, has_lost_power: bool) -> Option<Part> {
     let settings = cluster.complete(&section.settings);
     let mut words: Vec<_> =
         settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
     if section.size > 0 {
         words.push(format!("values of {} bytes", section.size));
     }
-    if section.fresh {
+    if section.fresh && has_lost_power {
         words.push("files written during boot are not synced yet".to_owned());
     }
     if section.split {

@@ -73,6 +73,9 @@ impl Simulation {
             if !controls.is_trial {
                 let notes = &run.world.monitor().notes;
                 suspects = notes.transcript.suspects(&cluster.config, finding);
+                if is_hang(finding) {
+                    hang::add_tasks(run.world, finding);
+                }
                 add_context(finding, run.world, &scenario, extent.has_booted);
             }
             redact(finding, &cluster.config);
@@ -195,7 +198,7 @@ fn take_test_results(judgement: &mut Judgement, scenario: &Scenario, pause: Span
 
 /// Adds the evidence that helps with any failure: held threads, settings and logs.
 fn add_context(finding: &mut Finding, world: &World, scenario: &Scenario, has_booted: bool) {
-    let Monitor { cluster, notes, .. } = world.monitor();
+    let Monitor { cluster, notes, record, .. } = world.monitor();
     let message = &mut finding.message;
     if has_booted {
         for node in world.nodes() {
@@ -205,7 +208,8 @@ fn add_context(finding: &mut Finding, world: &World, scenario: &Scenario, has_bo
             message.extend(messages::part(node, &cluster.config));
         }
     }
-    message.extend(transcript::settings(cluster, &scenario.cluster));
+    let has_lost_power = !record.outages.power_losses.is_empty();
+    message.extend(transcript::settings(cluster, &scenario.cluster, has_lost_power));
     // In the experiment of a test command, the only lines are old ones of its test runner.
     if scenario.cluster.experiment.is_none() || cluster.config.command.is_none() {
         // The message of a failed test has its output already.
@@ -293,7 +297,7 @@ fn judge(
         }
     }
     if let Some(stuck) = findings.iter_mut().find(|finding| finding.kind == FindingKind::NoProgress)
-        && stuck.property != RECOVERS_IN_TIME
+        && is_hang(stuck)
     {
         hang::explain(run.world, stuck);
         stuck.message.extend(late::pending_timer(run.world));
@@ -306,6 +310,11 @@ fn judge(
         Some(first) => (Verdict::Fail(Box::new(first)), findings.collect()),
         None => (unknown.map_or(Verdict::Pass, Verdict::Unknown), Vec::new()),
     }
+}
+
+/// A slow recovery is over by the end of the run, so no thread could explain it.
+fn is_hang(finding: &Finding) -> bool {
+    finding.kind == FindingKind::NoProgress && finding.property != RECOVERS_IN_TIME
 }
 
 /// Attributes a crash, a hang or a sanitizer's report to the test during which it has occurred. Two

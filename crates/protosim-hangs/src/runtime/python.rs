@@ -56,7 +56,7 @@ fn is_in_package(path: &str) -> bool {
     contains_any(path, &["/site-packages/", "/dist-packages/"])
 }
 
-pub(super) fn origin(frame: &Frame) -> Origin {
+pub(crate) fn origin(frame: &Frame) -> Origin {
     // Tools such as pytest and gunicorn start from a generated script in a `bin` directory.
     let is_launcher = frame.file.contains("/bin/") && frame.function == "<module>";
     if is_launcher || is_in_package(&frame.file) {

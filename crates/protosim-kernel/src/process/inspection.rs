@@ -70,13 +70,6 @@ impl Inspection {
     /// Sends a signal to a process, and returns the lines that it then prints.
     pub fn output_after(&mut self, pid: u32, signal: Signal) -> Vec<String> {
         let mut copy = self.isolate(&self.kernel.tasks.tids(pid));
-        // The program's own stdout and stderr may lead to a file, a full pipe, or nowhere.
-        for (number, stream) in [(1, Stream::Stdout), (2, Stream::Stderr)] {
-            let console = Object::Console(Console::Output(DUMP_JOB, stream));
-            let file = copy.kernel.files.insert(console, O_WRONLY);
-            let descriptors = &mut copy.kernel.tasks.process(pid).descriptors;
-            descriptors.by_number.insert(number, Descriptor { file, closes_on_exec: false });
-        }
         // The thread that must take the signal may be waiting before its exit.
         for tid in copy.kernel.tasks.tids(pid) {
             let state = &mut copy.kernel.tasks.thread(tid).state;
@@ -85,10 +78,38 @@ impl Inspection {
             }
         }
         send_from_outside(&mut copy.kernel, pid, signal);
-        copy.run(DUMP_TIME, DUMP_STEPS);
+        copy.run_for_output(pid)
+    }
+
+    /// Makes a blocked thread of CPython run a `script`, and returns the lines that it prints. The
+    /// script must end the process.
+    ///
+    /// The result is empty for other programs, and while another thread has the interpreter's lock.
+    pub fn output_of_python(&mut self, tid: u32, script: &str) -> Vec<String> {
+        let mut call = self.call(tid);
+        let pid = call.pid;
+        let Some(interpreter) = python::Interpreter::of(&mut call) else { return Vec::new() };
+        // This also ends the wait of the thread itself.
+        let mut copy = self.isolate(&[]);
+        if interpreter.start_script(&mut copy.call(tid), script).is_none() {
+            return Vec::new();
+        }
+        copy.run_for_output(pid)
+    }
+
+    /// Runs this copy for a while, and returns the lines that the process prints.
+    fn run_for_output(mut self, pid: Pid) -> Vec<String> {
+        // The program's own stdout and stderr may lead to a file, a full pipe, or nowhere.
+        for (number, stream) in [(1, Stream::Stdout), (2, Stream::Stderr)] {
+            let console = Object::Console(Console::Output(DUMP_JOB, stream));
+            let file = self.kernel.files.insert(console, O_WRONLY);
+            let descriptors = &mut self.kernel.tasks.process(pid).descriptors;
+            descriptors.by_number.insert(number, Descriptor { file, closes_on_exec: false });
+        }
+        self.run(DUMP_TIME, DUMP_STEPS);
 
         let mut lines = Vec::new();
-        for event in copy.kernel.events {
+        for event in self.kernel.events {
             if let Event::Line { job: DUMP_JOB, text, .. } = event {
                 lines.push(text);
             }

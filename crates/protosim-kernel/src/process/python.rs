@@ -2,11 +2,13 @@
 //!
 //! CPython's frame layout changes with each version, but every version prints a traceback on a
 //! fatal error. So a throwaway copy of the process is made to call `Py_FatalError`, and its output
-//! is parsed.
+//! is parsed. For anything beyond a stack, an [`Interpreter`] runs a script in a copy of the machine.
 
+use super::State;
+use super::runtime::invoke;
 use super::tracee::Tracee;
 use crate::call::Call;
-use crate::platform::{Frame, Turn};
+use crate::platform::{Frame, Registers, Turn};
 
 const FATAL_ERROR: &str = "Py_FatalError";
 
@@ -53,4 +55,38 @@ pub(super) fn stack(call: &mut Call<'_>) -> Vec<Frame> {
     };
     // While any thread runs a finalizer for the garbage collector, a remark precedes the frames.
     lines.skip_while(|line| line.trim() == "Garbage-collecting").map_while(frame).collect()
+}
+
+/// The addresses of the functions with which any thread can run Python code.
+pub(super) struct Interpreter {
+    take_lock: u64,
+    run_string: u64,
+}
+
+impl Interpreter {
+    /// `None` unless the caller's process is CPython.
+    pub(super) fn of(call: &mut Call<'_>) -> Option<Self> {
+        Some(Self {
+            take_lock: call.platform.export(call.space, "PyGILState_Ensure")?,
+            run_string: call.platform.export(call.space, "PyRun_SimpleString")?,
+        })
+    }
+
+    /// Makes the caller run a `script` in its next turn. It can never go back to what it was doing.
+    /// Returns `None` if the interpreter's lock is not free.
+    pub(super) fn start_script(&self, call: &mut Call<'_>, script: &str) -> Option<()> {
+        invoke::integer(call, self.take_lock, &[])?;
+
+        let text = [script.as_bytes(), &[0]].concat();
+        let mut registers = call.thread().registers;
+        let address =
+            registers[Registers::SP].checked_sub(invoke::SCRATCH_DEPTH + text.len() as u64)?;
+        call.write(address, &text).ok()?;
+        registers[Registers::SP] = address;
+        registers.enter_function(self.run_string);
+        registers[Registers::C_ARGUMENTS[0]] = address;
+        call.thread().registers = registers;
+        call.thread().state = State::Running { from: 0 };
+        Some(())
+    }
 }

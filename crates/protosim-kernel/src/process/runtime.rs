@@ -17,7 +17,7 @@
 mod budget;
 mod dotnet;
 mod go;
-mod invoke;
+pub(super) mod invoke;
 mod java;
 pub(super) mod peek;
 mod python;

@@ -8,11 +8,11 @@ use crate::call::Call;
 use crate::platform::{Registers, Trap, Turn};
 
 /// The results of a getter may lie this far below the stack pointer. Its frame is below them.
-pub(super) const SCRATCH_DEPTH: u64 = RED_ZONE + 32;
+pub(crate) const SCRATCH_DEPTH: u64 = RED_ZONE + 32;
 
 /// Runs a C function on the caller's stack, and keeps the caller's registers. Returns `None` if the
 /// function does not return.
-pub(super) fn integer(call: &mut Call<'_>, function: u64, arguments: &[u64]) -> Option<u64> {
+pub(crate) fn integer(call: &mut Call<'_>, function: u64, arguments: &[u64]) -> Option<u64> {
     let mut registers = call.thread().registers;
     registers[Registers::SP] = registers[Registers::SP].checked_sub(SCRATCH_DEPTH)?;
     registers.enter_function(function);
