@@ -8,6 +8,9 @@ use crate::names::NodeNames;
 /// The place at which a stall delays a message instead of a thread.
 pub const SOCKET_MESSAGE: &str = "socket-message";
 
+/// The place at which a stall holds a thread that could run, while another one could too.
+pub const CPU_CONTENTION: &str = "cpu-contention";
+
 /// The canonical name of a node in a cluster with this many servers: `r0`, `c3`.
 #[must_use]
 pub fn node(node: NodeIndex, servers: u8) -> String {
@@ -63,8 +66,15 @@ pub fn resolution(how: Resolution, zone: &str) -> String {
 #[must_use]
 #[expect(clippy::too_many_lines, reason = "one arm for each fault")]
 pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
-    let affected = nodes(affected, names);
     let word = |selector: &Selector| names.spell(selector).to_string();
+    if let Fault::Hold { from, kinds, .. } = fault
+        && kinds.is_empty()
+        && let Some(receiver) = partner(&word(from), affected, names)
+    {
+        return format!("hold all packets from {} to {receiver}", word(from));
+    }
+
+    let affected = nodes(affected, names);
     match fault {
         Fault::Partition { sides } => {
             let side = |side: &Vec<Selector>| {
@@ -159,6 +169,13 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
             format!("{} in {zone}, {affected}", fault.name())
         }
     }
+}
+
+/// The other one of a `pair` of nodes. `None` unless there are two, and one has this `label`.
+fn partner(label: &str, pair: NodeSet, names: NodeNames) -> Option<String> {
+    let others = pair.iter().map(|node| names.label(node)).filter(|other| other != label);
+    let [other] = <[String; 1]>::try_from(Vec::from_iter(others)).ok()?;
+    (pair.count() == 2).then_some(other)
 }
 
 /// A long span, in hours if it has a whole number of them.

@@ -136,6 +136,34 @@ fn send_is_held_until_a_deadline_has_closed_its_channel() {
         .has(exit::SAFETY, &["TestReply crashes", "send on closed channel"]);
 }
 
+#[test]
+fn order_of_threads_is_reduced_to_the_line_at_which_one_is_overtaken() {
+    let source = r#"#include <pthread.h>
+        #include <unistd.h>
+        int ends[2], is_sent;
+        void *receive(void *byte) {
+            read(ends[0], byte, 1);
+            return is_sent ? 0 : byte;
+        }
+        int main(void) {
+            pthread_t thread;
+            void *error;
+            pipe(ends);
+            pthread_create(&thread, 0, receive, &error);
+            write(ends[1], "x", 1);
+            is_sent = 1;
+            pthread_join(thread, &error);
+            return error != 0;
+        }"#;
+    let project = Project::empty("project");
+    project.write("a.c", source);
+    project.shell("cc -g -pthread a.c -o a").exits(exit::OK);
+    project
+        .run("test --jobs 1 --shrink-limit 5m --seeds 0..4 -- ./a")
+        .has(exit::SAFETY, &["is held in main (a.c:13)", "read in receive (a.c:5)"])
+        .lacks("prefers newer threads");
+}
+
 #[test_kind::needs(node)]
 fn timers_that_are_due_together_are_staggered() {
     let source = "const test = require('node:test'), assert = require('node:assert');

@@ -7,8 +7,8 @@ use protosim_engine::engine::Span;
 use protosim_engine::faults::Fault;
 use protosim_engine::format;
 use protosim_engine::run::{ListItem, Part};
-use protosim_kernel::platform::Activation;
-use protosim_kernel::{HeldAt, HeldThread, Overtaker};
+use protosim_kernel::platform::{Activation, Location};
+use protosim_kernel::{HeldAt, HeldThread, Machine, Overtaker};
 use protosim_linux::CodeLocation;
 
 use crate::config::Faults;
@@ -18,6 +18,7 @@ use crate::scenario::Scenario;
 const MAX_FRAMES: usize = 8;
 const MAX_OVERTAKERS: usize = 4;
 const MAX_CALLS: usize = 6;
+const MAX_CALL_SITES: usize = 3;
 
 /// Linux may wake any thread this late.
 const BRIEF_HOLD: Span = Span::from_us(50);
@@ -125,7 +126,7 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
         let mut others: Vec<_> = others.iter().collect();
         others.sort_by_key(|other| (other.change.is_none(), other.calls.is_empty()));
         let shown = others.iter().take(MAX_OVERTAKERS);
-        let mut items = Vec::from_iter(shown.map(|other| ListItem::new(describe(other))));
+        let mut items = Vec::from_iter(shown.map(|other| overtaker(kernel, other, script)));
         if others.len() > MAX_OVERTAKERS {
             items.push(ListItem::new(format!("and {} more", others.len() - MAX_OVERTAKERS)));
         }
@@ -188,19 +189,24 @@ fn starvation(node: &Node, scenario: &Scenario) -> Option<String> {
 pub(super) fn is_own(frame: &str) -> bool {
     let is_foreign =
         FOREIGN_SOURCES.iter().chain(&LIBRARY_SOURCES).any(|text| frame.contains(text));
-    let is_unnamed = frame.starts_with("??") || frame.starts_with("0x");
     // Tools such as pytest start from a generated script.
     let is_launcher =
         frame.starts_with("<module>") && frame.contains("/bin/") && !frame.contains(".py:");
     let is_library = LIBRARY_PACKAGES.iter().any(|package| frame.starts_with(package));
-    !is_foreign && !is_unnamed && !is_launcher && !is_library
+    !is_foreign && !is_unnamed(frame) && !is_launcher && !is_library
+}
+
+fn is_unnamed(frame: &str) -> bool {
+    frame.starts_with("??") || frame.starts_with("0x")
 }
 
 /// Whether a stack belongs to Go's scheduler or its collector, rather than to any goroutine of a program.
 pub(super) fn is_in_go_runtime(frames: &[String]) -> bool {
     let is_runtime =
         |frame: &String| frame.starts_with("runtime.") || frame.starts_with("internal/runtime/");
-    !frames.is_empty() && frames.iter().all(is_runtime)
+    // The stack of a new thread ends with an address that has no name.
+    let mut named = frames.iter().filter(|frame| !is_unnamed(frame)).peekable();
+    named.peek().is_some() && named.all(is_runtime)
 }
 
 /// The frames in the user's code, without those of the runtime and the test runner around them.
@@ -226,13 +232,34 @@ pub(super) fn frames(mut native: Vec<String>, script: &[String]) -> impl Iterato
     native.into_iter().take(MAX_FRAMES).chain(script.iter().take(MAX_FRAMES).cloned())
 }
 
+/// What a thread has done during a hold. `script` has the frames of the held thread in Python, whose
+/// machine code would mean nothing to a user.
+fn overtaker(kernel: &Machine, other: &Overtaker, script: &[String]) -> ListItem {
+    let site = |(name, stack): &(&str, Vec<Location>)| {
+        let frame = kernel.describe(stack).into_iter().find(|frame| is_own(frame))?;
+        Some(format!("{name} in {}", without_directory(&frame)))
+    };
+    let mut details = Vec::new();
+    if script.is_empty() {
+        details.extend(other.calls.iter().filter_map(site).take(MAX_CALL_SITES));
+    }
+    ListItem { text: describe(other), details }
+}
+
+/// Shortens `serve (/src/bank.c:24)` to `serve (bank.c:24)`.
+pub(super) fn without_directory(frame: &str) -> String {
+    let Some((function, path)) = frame.rsplit_once(" (") else { return frame.to_owned() };
+    format!("{function} ({}", path.rsplit('/').next().unwrap_or(path))
+}
+
 fn describe(Overtaker { thread, calls, change, .. }: &Overtaker) -> String {
     let mut actions = Vec::new();
     if let Some((old, new)) = *change {
         let [old, new] = [old, new].map(number);
         actions.push(format!("changed the value that it was about to use from {old} to {new}"));
     }
-    let calls = calls.iter().copied().filter(|call| !CALLS_OF_NEW_THREADS.contains(call));
+    let calls =
+        calls.iter().map(|(name, _)| *name).filter(|call| !CALLS_OF_NEW_THREADS.contains(call));
     let calls = Vec::from_iter(calls.take(MAX_CALLS));
     if !calls.is_empty() {
         actions.push(format!("called {}", calls.join(", ")));

@@ -199,7 +199,7 @@ fn frame(kernel: &Machine, step: &ThreadStep) -> String {
     }
     let frame =
         if held::is_in_go_runtime(&frames) { held::GO_RUNTIME } else { most_telling(&frames) };
-    without_directory(frame)
+    held::without_directory(frame)
 }
 
 fn line(step: &ThreadStep, frame: &str) -> String {
@@ -226,12 +226,6 @@ fn most_telling(frames: &[String]) -> &str {
     let is_go_library = |frame: &&String| frame.contains(".go:") && !frame.starts_with("runtime.");
     let outermost = || frames.iter().rfind(is_go_library);
     own.or_else(outermost).or_else(|| frames.first()).map_or("??", String::as_str)
-}
-
-/// Shortens `serve (/src/bank.c:24)` to `serve (bank.c:24)`.
-fn without_directory(frame: &str) -> String {
-    let Some((function, path)) = frame.rsplit_once(" (") else { return frame.to_owned() };
-    format!("{function} ({}", path.rsplit('/').next().unwrap_or(path))
 }
 
 #[cfg(test)]

@@ -134,7 +134,7 @@ impl PairResult {
         match self {
             Self::Untried => "not reached",
             Self::OneOrder => "had only one order",
-            Self::NoLimit => "reached no limit",
+            Self::NoLimit => "had no quota to exceed",
             Self::NotRepeatable => "could not be replayed",
             Self::ChangedNothing => "changed no data",
             Self::NeverOverlapped => "never overlapped",

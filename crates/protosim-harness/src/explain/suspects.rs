@@ -71,7 +71,8 @@ pub(super) fn suspects(
         if causes.is_empty() {
             causes.extend(interrupted_work(trace, nearest));
         }
-        let mut cause = remarked(nearest.fault, Some("the run passes without this".to_owned()));
+        let mut cause =
+            remarked(nearest.fault, Some("the run passes without this fault".to_owned()));
         // An outage of a second and one of an hour point to different bugs.
         if let Some(duration) = nearest.duration.filter(|duration| *duration >= LONG_FAULT) {
             cause.what += &format!(" for {}", format::seconds(duration));

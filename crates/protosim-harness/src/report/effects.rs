@@ -132,7 +132,7 @@ pub(super) fn lap(LapProgress { length, done }: &LapProgress, search_ns: u64) ->
         let share = format!("{done} of {} with planned faults", counted(*length, "run"));
         format!("{share} · the rest takes about {}", wall(rest_ns))
     };
-    Some(("lap", text))
+    Some(("plan", text))
 }
 
 /// How many of the planned faults at round trips have happened, and which have not.

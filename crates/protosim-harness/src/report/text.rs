@@ -270,6 +270,7 @@ fn test_subject(finding: &Finding) -> &str {
         (Some(test), _) => test,
         (None, "no-crash") => "crash",
         (None, "requests-answered") => "hang",
+        (None, "suite-passes") => "the command",
         (None, property) => property,
     }
 }

@@ -75,7 +75,8 @@ impl Census {
             Activation::Start => self.starts += 1,
             Activation::Wakeup => self.wakeups += 1,
             Activation::SyscallExit => self.syscall_exits += 1,
-            Activation::TimerExpiry
+            Activation::Contention
+            | Activation::TimerExpiry
             | Activation::ClockRead
             | Activation::Output
             | Activation::Sync

@@ -23,6 +23,8 @@ pub enum Activation {
     Wakeup,
     /// After any other system call, where Linux may preempt the thread.
     SyscallExit,
+    /// Any of those three, while another thread is ready to run too.
+    Contention,
     /// When a sleep or a timeout has run out.
     TimerExpiry,
     /// After a reading of the wall clock.
@@ -43,10 +45,11 @@ pub enum Activation {
 
 impl Activation {
     /// All kinds.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Start,
         Self::Wakeup,
         Self::SyscallExit,
+        Self::Contention,
         Self::TimerExpiry,
         Self::ClockRead,
         Self::Output,
@@ -64,6 +67,7 @@ impl Activation {
             Self::Start => "thread-start",
             Self::Wakeup => "thread-wakeup",
             Self::SyscallExit => "syscall-exit",
+            Self::Contention => "cpu-contention",
             Self::TimerExpiry => "timer-expiry",
             Self::ClockRead => "clock-read",
             Self::Output => "output",

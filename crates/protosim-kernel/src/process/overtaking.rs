@@ -45,8 +45,8 @@ pub struct HeldThread {
 pub struct Overtaker {
     /// As [`HeldThread::thread`].
     pub thread: String,
-    /// The calls that it has made on files and sockets, each once.
-    pub calls: Vec<&'static str>,
+    /// The calls that it has made on files and sockets, each with the stack of its first use.
+    pub calls: Vec<(&'static str, Vec<Location>)>,
     /// The old and the new value of its first change of memory that the held thread was about to
     /// use.
     pub change: Option<(u64, u64)>,
@@ -123,9 +123,10 @@ pub(super) fn note_turn(call: &mut Call<'_>, number: Option<Sysno>) {
         let Overtaker { calls, change, .. } = &mut held.others[index];
         if let Some(number) = number
             && !table::is_local(number)
-            && !calls.contains(&number.name())
+            && calls.iter().all(|(name, _)| *name != number.name())
         {
-            calls.push(number.name());
+            let registers = call.thread().registers;
+            calls.push((number.name(), call.platform.stack(call.space, &registers)));
         }
 
         // Always update the operand, so that this change is not attributed to the next thread.

@@ -224,7 +224,21 @@ pub(super) fn holds_activation(call: &mut Call<'_>) -> bool {
     let last_act = thread.last_act.take();
     let is_waking = matches!(activation, Some(Activation::Start | Activation::Wakeup));
     let of_child = (is_waking && is_child_of_test(call)).then_some(Activation::ChildWakeup);
-    [activation, last_act, of_child].into_iter().flatten().any(|each| holds_at(call, each))
+    let contention = (activation.is_some() && has_rival(call)).then_some(Activation::Contention);
+    [activation, last_act, of_child, contention]
+        .into_iter()
+        .flatten()
+        .any(|each| holds_at(call, each))
+}
+
+/// Whether another thread is ready to run, if any stall cares about that.
+fn has_rival(call: &mut Call<'_>) -> bool {
+    let stalls = &call.kernel.scheduler.holds.preemption.stalls;
+    if !stalls.iter().any(|active| active.stall.place == Activation::Contention.name()) {
+        return false;
+    }
+    let now = call.kernel.now();
+    call.kernel.tasks.ready(now).iter().any(|tid| *tid != call.tid)
 }
 
 /// Whether the caller belongs to another process than the test itself.

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_engine::engine::Time;
+use protosim_engine::format::counted;
 use protosim_engine::run::{PairReason, PairResult, RequestPair};
 use protosim_traffic::wire::{Kind, Statement};
 use serde::{Deserialize, Serialize};
@@ -141,7 +142,8 @@ impl Plan {
 
         let mut notes = BTreeSet::new();
         if left_out > 0 {
-            notes.insert(format!("skipped: {left_out} more pairs, which are similar or unlikely"));
+            let pairs = counted(left_out as u64, "similar or unlikely pair");
+            notes.insert(format!("skipped: {pairs}"));
         }
         let successful = writers.iter().filter(|writer| writer.role == Role::Writer);
         let is_in_process = recording.is_in_process();

@@ -102,11 +102,23 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
         search.reduce(&single_removals);
     }
 
+    locate_overtaking(system, search);
     simplify_triggers(system, search, &single_removals);
     // A test that ends before its delays do would gain nothing from shorter ones.
     let fails_in_time = search.subject.finding.at.since(Time::ZERO) < search.best.duration;
     if system.tested_command.is_none() || !fails_in_time {
         shorten_run(search);
+    }
+}
+
+/// Replaces a fixed order of threads by one stall, unless that would blame the wrong line.
+fn locate_overtaking(system: &System, search: &mut Search<'_, SameFailure>) {
+    let before = (search.best.clone(), search.cost);
+    let pass = simplify(|scenario| schedules::single_overtaking(system, scenario));
+    if search.reduce_once(&[pass])
+        && !schedules::other_lengths(&search.best).all(|other| search.subject.occurs_in(&other))
+    {
+        (search.best, search.cost) = before;
     }
 }
 

@@ -6,8 +6,10 @@
 use std::ops::Range;
 
 use protosim_engine::engine::Span;
-use protosim_engine::faults::{Fault, Step};
+use protosim_engine::faults::{Fault, Selector, Step};
+use protosim_engine::format::CPU_CONTENTION;
 use protosim_engine::scenario::{Action, Scenario, UntypedStep};
+use protosim_engine::system::System;
 
 use super::remove::modified;
 use super::search::Candidates;
@@ -18,6 +20,9 @@ const FEW_POINTS: usize = 6;
 
 /// The number of visits of each point at which a stall is tried.
 const VISITS: u32 = 6;
+
+/// The most moments of contention at which a stall is tried.
+const CONTENTIONS: u32 = 256;
 
 const BRIEF: Span = Span::from_ms(1);
 
@@ -62,16 +67,64 @@ pub(super) fn single_preemption(scenario: &Scenario) -> Candidates<'_, Scenario>
             return steps;
         }
         for after in 0..VISITS {
-            for point in points {
-                let mut stall = Fault::stall(node.clone(), after, BRIEF, None);
-                if let Fault::Stall { at, .. } = &mut stall {
-                    *at = Some(point.clone());
-                }
-                steps.push(Step { action: Action::Fault(stall), ..step.clone() });
-            }
+            steps.extend(points.iter().map(|point| with_brief_stall(step, node, point, after)));
         }
         steps
     })
+}
+
+/// Replaces a fixed order of all threads by one brief stall. That order has no code location, while
+/// the report of a stall shows where a thread was overtaken.
+pub(super) fn single_overtaking<'a>(
+    system: &System,
+    scenario: &'a Scenario,
+) -> Candidates<'a, Scenario> {
+    let orders = scenario.steps.iter().enumerate().find_map(|(index, step)| {
+        let Fault::Stall { node, span, at: Some(place), .. } = step.action.fault()? else {
+            return None;
+        };
+        // With a longer span, such a stall also holds threads, and the report shows those.
+        (place.ends_with("-thread-waits") && *span <= BRIEF).then_some((index, step, node))
+    });
+    let Some((index, step, node)) = orders else { return Box::new(std::iter::empty()) };
+    let at_visit = move |after| {
+        let stall = with_brief_stall(step, node, CPU_CONTENTION, after);
+        modified(scenario, |changed| changed.steps[index] = stall)
+    };
+
+    // A stall that strikes adds an event. Visits beyond the last one of the run need no trial.
+    let mut runner = system.for_trials().runner();
+    let mut events = |after| runner.run(&at_visit(after)).counters.events;
+    let without_stall = events(u32::MAX);
+    let mut visits = Vec::from_iter(0..CONTENTIONS);
+    visits.truncate(visits.partition_point(|after| events(*after) != without_stall));
+    // An early stall may fail the run only because it changes the later random choices.
+    Box::new(visits.into_iter().rev().map(at_visit))
+}
+
+/// The scenario with other lengths for its stall at a moment of contention. If that stall is the
+/// cause of the failure, and has not merely changed the later random choices, these fail too.
+pub(super) fn other_lengths(scenario: &Scenario) -> impl Iterator<Item = Scenario> {
+    [60, 80, 130].into_iter().map(|percent| {
+        modified(scenario, |changed| {
+            for step in &mut changed.steps {
+                if let Some(Fault::Stall { span, at: Some(place), .. }) = step.action.fault_mut()
+                    && place == CPU_CONTENTION
+                {
+                    *span = span.percent(percent);
+                }
+            }
+        })
+    })
+}
+
+/// A step like `step` that holds one thread briefly, once `after` visits of `place` have passed.
+fn with_brief_stall(step: &UntypedStep, node: &Selector, place: &str, after: u32) -> UntypedStep {
+    let mut stall = Fault::stall(node.clone(), after, BRIEF, None);
+    if let Fault::Stall { at, .. } = &mut stall {
+        *at = Some(place.to_owned());
+    }
+    Step { action: Action::Fault(stall), ..step.clone() }
 }
 
 /// Stalls that hold only one thread, or for a shorter time. A report says how long a starvation the

@@ -55,7 +55,8 @@ pub(super) fn source_line(log: &TrialProxy, difference: &Difference) -> Part {
     let Some((call, verb, Origin { location, code, .. })) = origin(log, difference) else {
         return Part::preformatted("");
     };
-    let code = abridge(code, Description::COLUMNS - 4);
+    // A terminal wraps a long line, which reads better than a gap in the code.
+    let code = abridge(code, 2 * Description::COLUMNS);
     Part::preformatted(format!("{} {verb} at {location}\n    {code}", SIDES[call.side]).trim_end())
 }
 
