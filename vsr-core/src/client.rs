@@ -169,11 +169,11 @@ impl ClientEffects {
 #[derive(Debug)]
 pub struct Client {
     configuration: Configuration,
-    /// `NONE` until the client knows it.
+    /// `NONE` until the client knows its cluster.
     cluster: ClusterId,
     /// The cluster and the view of each replica, as far as the replicas have said them.
     introduced: [(ClusterId, ViewNumber); REPLICA_COUNT_MAX as usize],
-    /// A cluster with a quorum of its members among those replicas, or `NONE`.
+    /// A cluster with a quorum of its members among the replicas in `introduced`, or `NONE`.
     unconfirmed: ClusterId,
     id: ClientId,
     jitter: Jitter,

@@ -33,9 +33,9 @@ pub struct SessionRecord {
     pub request: RequestNumber,
     /// The checksum of the last request.
     pub request_checksum: Checksum,
-    /// The operation that executed it.
+    /// The operation that executed the session's last request.
     pub op: OpNumber,
-    /// The checksum of its reply. The next request must contain it.
+    /// The checksum of the reply to the last request. The next request must contain it.
     pub reply_checksum: Checksum,
     /// What the service returned. A repeated request gets these bytes again.
     pub result: Arc<[u8]>,

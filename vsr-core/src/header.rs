@@ -32,12 +32,12 @@ pub enum Operation {
     /// Opens a session (VR Revisited 4.1). The operation is replicated, so every replica knows the
     /// session.
     Register,
-    /// The state machine executes it.
+    /// The state machine executes the entry.
     Apply,
     /// The state machine executes several requests: see [`batch`](crate::batch).
     Batch,
-    /// The state machine answers it, and the state stays the same. Such requests are not in the
-    /// log.
+    /// The state machine answers the request, and the state stays the same. Such requests are not
+    /// in the log.
     Read,
     /// The members of the cluster or their disks change. The header names them.
     Reconfigure,

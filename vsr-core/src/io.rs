@@ -147,7 +147,7 @@ pub enum Event {
     Started {
         /// The number of the start.
         incarnation: Incarnation,
-        /// The last entry of its log.
+        /// The last entry of the replica's log.
         op: OpNumber,
     },
     /// The status or the view has changed.
@@ -198,7 +198,7 @@ pub enum Event {
     /// A primary has stepped down, because no quorum replies to it or its disk delays committed
     /// operations.
     SteppedDown {
-        /// The view that it led.
+        /// The view that the primary led.
         view: ViewNumber,
         /// Whether a quorum replies. Then its disk is the cause.
         has_quorum: bool,
@@ -369,9 +369,9 @@ pub enum Ignored {
     OlderView,
     /// The message belongs to a later view.
     NewerView,
-    /// Only the primary of the view may send it.
+    /// Only the primary of the view may send the message.
     NotFromPrimary,
-    /// Only the primary handles it.
+    /// Only the primary handles the message.
     NotPrimary,
     /// The replica is in a view change.
     ViewChange,
@@ -385,7 +385,7 @@ pub enum Ignored {
     Gap,
     /// The operation is too far ahead of the log.
     TooFarAhead,
-    /// The replica did not request it, or no longer needs it.
+    /// The replica did not request the message, or no longer needs it.
     NotAskedFor,
     /// The entries do not continue the log of this replica.
     BrokenChain,

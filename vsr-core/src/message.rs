@@ -100,7 +100,7 @@ pub struct Prepare {
 pub struct PrepareOk {
     /// The operation.
     pub op: OpNumber,
-    /// The checksum of its header.
+    /// The checksum of the entry's header.
     pub checksum: Checksum,
     /// The newest durable checkpoint of the sender, or 0.
     pub checkpoint: OpNumber,
@@ -111,7 +111,7 @@ pub struct PrepareOk {
 pub struct CheckpointId {
     /// The operation after which the state was taken; 0 for no checkpoint.
     pub op: OpNumber,
-    /// The checksum of all its bytes.
+    /// The checksum of all of the checkpoint's bytes.
     pub checksum: Checksum,
     /// The checksum of the header of that operation. It identifies all operations up to it.
     pub history: Checksum,
@@ -156,7 +156,7 @@ pub struct CommitOk {
 /// A request to accept the disk of the sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Join {
-    /// The disk that it replaces. If the log names another one, the request is old.
+    /// The disk that the sender's disk replaces. If the log names another one, the request is old.
     pub replaces: DiskId,
     /// The sender has the whole log up to this operation durably.
     pub op: OpNumber,
@@ -165,9 +165,10 @@ pub struct Join {
 /// A request to remove a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Removal {
-    /// Its position in the cluster, starting at 0.
+    /// The position in the cluster of the replica to remove, starting at 0.
     pub replica: ReplicaIndex,
-    /// Its disk. If the replica has joined again with a new one, the request is old.
+    /// The disk of the replica to remove. If it has joined again with a new one, the request is
+    /// old.
     pub disk: DiskId,
 }
 
@@ -257,9 +258,9 @@ pub struct GetHeaders {
 /// A request for one entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GetPrepare {
-    /// Its operation.
+    /// The entry's operation number.
     pub op: OpNumber,
-    /// The checksum of its header, so that no other entry with this number is taken for it.
+    /// The checksum of the entry's header, so that no other entry with this number is taken for it.
     pub checksum: Checksum,
 }
 
@@ -397,7 +398,7 @@ pub struct Reply {
     pub request: RequestNumber,
     /// Lets the client verify that the answer belongs to its open request.
     pub request_checksum: Checksum,
-    /// The operation that executed it. For a read, the last operation before it.
+    /// The operation that executed the request. For a read, the last operation before it.
     pub op: OpNumber,
     /// The checksum of client, session, request, op and result. It is equal from every replica in
     /// every view.

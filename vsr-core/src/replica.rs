@@ -86,7 +86,7 @@ pub struct Replica<S> {
     me: ReplicaIndex,
     /// A random number that identifies this start.
     drawn: u64,
-    /// Whether it may vote, or has halted.
+    /// Whether this replica may vote, or has halted.
     standing: Standing,
     /// The time of the last step. It never decreases.
     now: Instant,
@@ -129,7 +129,7 @@ pub struct Replica<S> {
     backup: Backup,
     /// Whether this replica will stop soon, so that it should not lead.
     will_stop: bool,
-    /// Whether it has won a view all the same, and begun to hand that over.
+    /// Whether this replica has won a view although it will stop soon, and begun to hand that over.
     has_passed_on_won_view: bool,
     /// The view that this replica has handed over to another one.
     handed_over: Option<ViewNumber>,

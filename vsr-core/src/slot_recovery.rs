@@ -38,7 +38,7 @@ pub enum Expected {
 /// The entry that would continue the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NextEntry {
-    /// Its operation.
+    /// The entry's operation number.
     pub op: OpNumber,
     /// The checksum of the last entry.
     pub parent: Checksum,

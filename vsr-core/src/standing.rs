@@ -17,20 +17,20 @@ use crate::quorum::ReplicaSet;
 /// and makes promises. A replica on its way there already follows the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It has not read its superblock yet.
+    /// The replica has not read its superblock yet.
     Starting,
-    /// Its disk may be an old copy. It asks the others whether they have a quorum without it, and
-    /// these have replied.
+    /// The replica's disk may be an old copy. It asks the others whether they have a quorum without
+    /// it, and these have replied.
     Distrusted(ReplicaSet),
-    /// It writes a new identity to its disk, which voids all votes under the old one.
+    /// The replica writes a new identity to its disk, which voids all votes under the old one.
     Renaming,
-    /// Its disk has a new identity, and it asks the primary to name that in the log.
+    /// The replica's disk has a new identity, and it asks the primary to name that in the log.
     Joining,
-    /// A committed entry names its disk. It notes that in its superblock.
+    /// A committed entry names the replica's disk. The replica notes that in its superblock.
     Accepted,
-    /// Its votes count.
+    /// The replica's votes count.
     Member,
-    /// It has stopped for this reason, for example because it was removed.
+    /// The replica has stopped for this reason, for example because it was removed.
     Halted(Halt),
 }
 

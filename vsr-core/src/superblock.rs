@@ -58,19 +58,20 @@ const ROOT_AT: usize = 512;
 /// The description of a checkpoint on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointRecord {
-    /// The header of its last operation.
+    /// The header of the checkpoint's last operation.
     pub header: Header,
-    /// The checksum of all its bytes.
+    /// The checksum of all of the checkpoint's bytes.
     pub checksum: Checksum,
     /// The size of the whole checkpoint in bytes.
     pub size: u32,
-    /// The size of its index on disk, which includes the places of the pages.
+    /// The size of the checkpoint's index on disk, which includes the places of the pages.
     pub index_size: u32,
     /// The first sector of the index.
     pub index: u32,
     /// The sector after the last one of the checkpoint.
     pub end: u32,
-    /// The checksum of the places of its pages, or zero if an earlier release wrote them.
+    /// The checksum of the places of the checkpoint's pages, or zero if an earlier release wrote
+    /// them.
     pub places: Checksum,
 }
 

@@ -27,7 +27,7 @@ pub struct Timeline {
 pub struct Timelines {
     /// Oldest first.
     pub list: Vec<Timeline>,
-    /// The last operation that they describe.
+    /// The last operation that the timelines describe.
     pub end: OpNumber,
 }
 

@@ -139,7 +139,7 @@ pub(crate) enum Parcel {
     Message(usize, Message),
     Request(usize, Arc<Request>),
     Client(ClientId, ClientMessage),
-    /// The second field is the number of the start that requested it.
+    /// The second field is the number of the start that requested the write.
     Written(usize, u64, Token, Result<(), DiskError>),
     Read(usize, u64, Token, Result<Vec<u8>, ReadError>),
 }
@@ -148,13 +148,13 @@ pub(crate) enum Parcel {
 /// a new client.
 pub(crate) struct Caller {
     client: Client,
-    /// The unique prefix of its operations.
+    /// The unique prefix of the client's operations.
     pub(crate) name: u8,
     /// The number of requested operations.
     asked: u32,
     /// The size of each operation in bytes.
     pub(crate) size: usize,
-    /// How long it waits after an answer.
+    /// How long the client waits after an answer.
     pub(crate) pause: Duration,
     next_at: Option<Instant>,
     /// The operations with a reply.

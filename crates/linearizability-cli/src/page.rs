@@ -46,7 +46,7 @@ pub(super) struct PageOperation {
     pub(super) line: u64,
     pub(super) process: String,
     pub(super) call: i64,
-    /// `None` if it is pending.
+    /// `None` if the operation is pending.
     #[serde(rename = "return")]
     pub(super) returned: Option<i64>,
     pub(super) words: String,

@@ -123,7 +123,7 @@ pub(super) struct ExhaustedRecord {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub(super) struct LevelRecord {
     pub(super) level: &'static str,
-    /// `null` if it is unknown.
+    /// `null` if it is unknown whether the level holds.
     pub(super) holds: Option<bool>,
 }
 

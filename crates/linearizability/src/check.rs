@@ -134,7 +134,7 @@ where
 /// The violations of further keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Others {
-    /// All of them, in the order of keys.
+    /// All violations of further keys, in the order of keys.
     pub violations: Vec<Violation>,
     /// The number of keys that the budget did not decide.
     pub undecided: usize,

@@ -210,7 +210,7 @@ fn refuse_overlap<I, O>(operations: &[Operation<I, O>]) -> Result<(), HistoryErr
 /// The last operation of a process.
 #[derive(Debug, Clone, Copy)]
 enum Last {
-    /// It is open, and has this index.
+    /// The operation is open, and has this index.
     Open(usize),
     /// The operation with this id returned at this time.
     Closed { id: u64, at: i64 },

@@ -184,15 +184,15 @@ pub trait Model {
 /// The effect of an operation on a register. Values are numbers that only this description uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RegisterStep {
-    /// It requires and writes nothing: a read with an unknown output.
+    /// The operation requires and writes nothing: a read with an unknown output.
     Nothing,
-    /// It reads this value.
+    /// The operation reads this value.
     Read(u32),
-    /// It reads any other value: a failed swap that does not return the current one.
+    /// The operation reads any other value: a failed swap that does not return the current one.
     ReadNot(u32),
-    /// It writes this value unconditionally.
+    /// The operation writes this value unconditionally.
     Write(u32),
-    /// It replaces the first value by the second. A pending swap may have had no effect.
+    /// The operation replaces the first value by the second. A pending swap may have had no effect.
     Swap {
         /// The required value.
         from: u32,
@@ -217,13 +217,13 @@ pub struct RegisterView {
 /// The effect of an operation on a queue. Values are numbers that only this description uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum QueueStep {
-    /// It appends this value.
+    /// The operation appends this value.
     Enqueue(u32),
-    /// It removes this value.
+    /// The operation removes this value.
     Dequeue(u32),
-    /// It finds the queue empty.
+    /// The operation finds the queue empty.
     Empty,
-    /// It removes the first value, if there is one. The operation is pending.
+    /// The operation is pending. It removes the first value, if there is one.
     Unknown,
 }
 
@@ -231,10 +231,10 @@ pub enum QueueStep {
 /// description uses, starting at 0.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum SetStep {
-    /// It adds this element.
+    /// The operation adds this element.
     Add(u32),
-    /// It reads these elements, each of them once.
+    /// The operation reads these elements, each of them once.
     Read(Vec<u32>),
-    /// It requires and changes nothing: a read with an unknown output.
+    /// The operation requires and changes nothing: a read with an unknown output.
     Nothing,
 }

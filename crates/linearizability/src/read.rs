@@ -110,7 +110,7 @@ pub struct Recording {
 /// Something that happened to the system, such as a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// Where the file has it, counted from 1.
+    /// Where the file has the fault, counted from 1.
     pub line: u64,
     /// The time in the history.
     pub at: i64,
@@ -175,20 +175,20 @@ pub enum ModelName {
 /// What shows the order of time in a file with events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// Their times.
+    /// The times of the events show their order.
     Times,
-    /// Their lines.
+    /// The lines of the events show their order.
     Lines,
 }
 
 /// What a field or a value in a file says about an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// It took effect.
+    /// The operation took effect.
     Ok,
-    /// It had no effect.
+    /// The operation had no effect.
     Failed,
-    /// It may have had an effect, or have one later.
+    /// The operation may have had an effect, or have one later.
     Unknown,
     /// Nothing.
     Ignored,
@@ -210,17 +210,17 @@ pub enum Nil {
 /// When two values are equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Compare {
-    /// They have the same type and the same text.
+    /// Values are equal if they have the same type and the same text.
     #[default]
     Typed,
-    /// They have the same text, as in a store that returns `"3"` for `3`.
+    /// Values are equal if they have the same text, as in a store that returns `"3"` for `3`.
     Text,
 }
 
 /// The first value of each key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Initial {
-    /// It is unknown. The store may hold data of an earlier run.
+    /// The first value of each key is unknown. The store may hold data of an earlier run.
     #[default]
     Unknown,
     /// No key has a value.
@@ -302,7 +302,7 @@ pub enum ReadErrorKind {
     /// No model has such a function.
     #[error("unknown function {name:?}. {remedy}")]
     UnknownFunction {
-        /// As it is written in the file.
+        /// The function's name, as it is written in the file.
         name: String,
         /// What to do.
         remedy: String,

@@ -12,18 +12,18 @@ mod tests;
 struct Held<I, O> {
     index: usize,
     operation: Operation<I, O>,
-    /// Whether it takes effect in the known order.
+    /// Whether the operation takes effect in the known order.
     is_ordered: bool,
-    /// How often the rest of the order contains it.
+    /// How often the rest of the order contains the operation.
     places: u32,
-    /// Whether it will never have an output.
+    /// Whether the operation will never have an output.
     is_abandoned: bool,
 }
 
 /// The last operation of a process.
 #[derive(Debug, Clone, Copy)]
 enum Last {
-    /// It is open, and has this index.
+    /// The operation is open, and has this index.
     Open(usize),
     /// The operation with this index returned at this time.
     Closed { index: usize, at: i64 },

@@ -56,8 +56,8 @@ pub struct Violation {
 pub struct Evidence {
     /// The operation that fits nowhere.
     pub unplaced: usize,
-    /// Why it fits nowhere, such as `can't read 1 from register 2`. This is one attempt, if there
-    /// are several.
+    /// Why the operation fits nowhere, such as `can't read 1 from register 2`. This is one attempt,
+    /// if there are several.
     pub reason: String,
     /// This operation and others that explain it, at most 15, by time of call.
     pub operations: Vec<usize>,

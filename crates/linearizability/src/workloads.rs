@@ -31,7 +31,7 @@ pub struct Workload {
 #[derive(Debug)]
 pub(crate) enum Part {
     Set(eventual::Converging<Text, Vec<Text>>),
-    /// With its first total.
+    /// A counter, with its first total.
     Counter(eventual::Converging<i64, i64>, i64),
     Ids(Vec<(Span, Text)>),
     Log(log::Log),
@@ -43,16 +43,16 @@ pub(crate) struct Span {
     pub(crate) line: u64,
     pub(crate) process: u64,
     pub(crate) call: i64,
-    /// `i64::MAX` unless it succeeded.
+    /// `i64::MAX` unless the operation succeeded.
     pub(crate) returned: i64,
-    /// Whether it certainly had no effect.
+    /// Whether the operation certainly had no effect.
     pub(crate) has_failed: bool,
 }
 
 /// A violation of the guarantee.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// Its kind, such as `lost`.
+    /// The kind of violation, such as `lost`.
     pub name: &'static str,
     /// What happened, with the lines that show it.
     pub reason: String,

@@ -30,7 +30,7 @@ const TIMER_MIN: Span = Span::from_secs(5);
 /// The seeds whose time gives the cost of a lap. They have planned faults in each fault mix.
 const LAP_SEEDS: [u64; 3] = [3, 13, 18];
 
-/// No further one of those seeds begins after this real time.
+/// No further seed of `LAP_SEEDS` begins after this real time.
 const LAP_TIMING_MAX: Span = Span::from_secs(10);
 
 #[derive(Debug, clap::Args)]

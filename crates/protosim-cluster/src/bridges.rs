@@ -37,7 +37,7 @@ pub(crate) struct Ends {
 /// What a running container has.
 #[derive(Clone, Debug)]
 struct Attachment {
-    /// One for each of its endpoints.
+    /// One for each of the container's endpoints.
     addresses: Vec<Ipv4Addr>,
     hostname: String,
 }

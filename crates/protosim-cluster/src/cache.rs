@@ -40,7 +40,7 @@ pub(crate) struct Scope<'a> {
 /// The result of a survey or a calm run, with all that it depends on.
 #[derive(Serialize, Deserialize)]
 struct StoredStudy<T> {
-    /// The hash of all its inputs other than `files`.
+    /// The hash of all of the study's inputs other than `files`.
     inputs: String,
     /// The manifest of the host's files.
     files: BTreeMap<String, String>,

@@ -58,7 +58,8 @@ impl TaskCancellation {
         self.watchlist.borrow().as_ref().is_some_and(|watchlist| watchlist.is_suspicious())
     }
 
-    /// Also ends the task when a timer shows this much, until another call lifts the limit.
+    /// Sets a time limit, which ends the task when a timer shows this much, until another call
+    /// lifts the limit.
     pub(crate) fn limit(&self, limit: Option<(Timer, Span)>) {
         self.limit.replace(limit);
     }

@@ -80,7 +80,7 @@ impl NetworkFaultKind {
     /// All kinds.
     pub const ALL: [Self; 3] = [Self::Reset, Self::Partition, Self::Outage];
 
-    /// Its name in scenarios and options.
+    /// The kind's name in scenarios and options.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -54,7 +54,7 @@ pub struct Cluster {
     pub host_view: Arc<HostView>,
     /// Set if the cluster runs a suite whose runner can list its tests.
     pub take_inventory: Option<TakeInventory>,
-    /// The tests of that suite, once they are known.
+    /// The tests of the cluster's suite, once they are known.
     pub(crate) inventory: OnceLock<Inventory>,
     pub(crate) pool: Pool,
     pub(crate) cancellation: Cancellation,
@@ -63,7 +63,7 @@ pub struct Cluster {
     pub(crate) costs: Mutex<Costs>,
     /// The code locations at which faults can aim. They are searched for on first use.
     pub(crate) survey: OnceLock<Survey>,
-    /// It too takes place on first use.
+    /// The cluster's run without faults, which takes place on first use.
     pub(crate) calm_run: OnceLock<CalmRun>,
     /// The round trips of a calm run without requests, which also takes place on first use.
     pub(crate) idle_round_trips: OnceLock<Vec<RoundTrip>>,
@@ -99,7 +99,8 @@ pub(crate) struct Learned {
     pub(crate) environment: BTreeMap<String, String>,
     /// The loops that spin without a system call. A run that finds a new one may not repeat.
     pub(crate) spin_loops: Vec<SpinLoop>,
-    /// How many of them the cache has. `None` outside a sweep, where only a scenario adds loops.
+    /// How many of the spin loops the cache has. `None` outside a sweep, where only a scenario adds
+    /// loops.
     pub(crate) cached_spin_loops: Option<usize>,
     /// The reasons why runs might not repeat. The user has been warned of each.
     pub(crate) warnings: Vec<DeterminismWarning>,

@@ -31,9 +31,9 @@ impl Effort {
 #[derive(Debug, Default)]
 pub(crate) struct MemoPolicy {
     trials: u32,
-    /// The sum of those trials, which have used the memo.
+    /// The sum of the trials that have used the memo.
     memoized: Effort,
-    /// The latest run without it.
+    /// The latest run without the memo.
     plain: Option<Effort>,
     plain_runs: u32,
 }

@@ -74,9 +74,9 @@ pub enum RunEvent<'a> {
     Machine {
         /// The machine.
         node: NodeIndex,
-        /// Its name.
+        /// The machine's name.
         name: &'a str,
-        /// Its report.
+        /// The event that the machine has reported.
         event: &'a Event,
     },
     /// A machine has made these calls. Kernels trace them only for a [tap](crate::tap).
@@ -87,9 +87,9 @@ pub enum RunEvent<'a> {
     FaultBegins {
         /// The fault.
         fault: &'a Fault,
-        /// The machines that it strikes.
+        /// The machines that the fault strikes.
         nodes: NodeSet,
-        /// Set if it lasts.
+        /// Set if the fault lasts.
         id: Option<FaultId>,
     },
     /// The fault with this ID has ended. Without an ID, all have.
@@ -99,13 +99,13 @@ pub enum RunEvent<'a> {
 /// How far a packet has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PacketStage {
-    /// It has left its machine, and may still be lost.
+    /// The packet has left its machine, and may still be lost.
     Sent,
-    /// The network delays or duplicates it.
+    /// The network delays or duplicates the packet.
     Disturbed,
-    /// It will not arrive.
+    /// The packet will not arrive.
     Dropped(Dropped),
-    /// It has arrived.
+    /// The packet has arrived.
     Delivered,
 }
 
@@ -116,11 +116,11 @@ pub struct Transit<'a> {
     pub from: NodeIndex,
     /// The receiver.
     pub to: NodeIndex,
-    /// When it was sent.
+    /// When the packet was sent.
     pub sent: Time,
-    /// Its headers and its payload.
+    /// The packet's headers and payload.
     pub packet: &'a Packet,
-    /// Its place in its connection, and the request or reply that it begins.
+    /// The packet's place in its connection, and the request or reply that it begins.
     pub annotation: &'a Annotation,
 }
 

@@ -128,7 +128,7 @@ pub struct Section {
     /// The command that `protosim test` was given. Such a scenario needs no `protosim.toml`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) command: Option<String>,
-    /// The values of its option `--service`.
+    /// The values of the option `--service` of `protosim test`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) services: Vec<String>,
     /// The only test of that command that runs. Time zero is just before it.
@@ -137,10 +137,10 @@ pub struct Section {
     /// Another test that begins at the same time, as its runner would start it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub neighbor: Option<String>,
-    /// Set if its tests run one by one, to show what each of them uses.
+    /// Set if the suite's tests run one by one, to show what each of them uses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<InventoryPlan>,
-    /// Set if some of its tests run together, or all of them in another order.
+    /// Set if some of the suite's tests run together, or all of them in another order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<Order>,
     /// Set if the tests of that order are a batch. Each test that is listed here gets the stalls and
@@ -151,10 +151,11 @@ pub struct Section {
     /// test. Each has what it leaves behind without delays, which does not count.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub leftovers: BTreeMap<String, Leftovers>,
-    /// Whether a test fails only in those ways, or by crashing the code under test.
+    /// Whether a test fails only in the ways that `leftovers` describes, or by crashing the code
+    /// under test.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ignores_assertions: bool,
-    /// How its machine differs from the usual one.
+    /// How the test command's machine differs from the usual one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub circumstances: Vec<Circumstance>,
     /// The search that has drawn this scenario. It does not affect the run.
@@ -232,13 +233,13 @@ pub struct Order {
     /// The tests that run. The default is all. Runners with a plugin follow this list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<String>,
-    /// The seed with which Go, Rust or GoogleTest shuffles them.
+    /// The seed with which Go, Rust or GoogleTest shuffles the tests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shuffle: Option<u32>,
     /// Whether each runs twice in the same process.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub twice: bool,
-    /// Whether the run ends as soon as a plugin has reported a result for each of them.
+    /// Whether the run ends as soon as a plugin has reported a result for each test of the order.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub skip_exit: bool,
 }
@@ -259,13 +260,14 @@ pub(crate) struct Fixed {
     pub(crate) drawn: Drawn,
     /// Whether the seed has chosen the number of requests, and not the user.
     pub(crate) has_drawn_requests: bool,
-    /// Whether its faults rely on something that the calm run has shown for its own settings.
+    /// Whether the scenario's faults rely on something that the calm run has shown for its own
+    /// settings.
     pub(crate) keeps_first_settings: bool,
     /// All faults that seeds like this one aim at round trips, each with zero hits.
     pub(crate) round_trip_plan: BTreeMap<String, Hits>,
-    /// Its entry of a lap, if it has one.
+    /// The scenario's entry of a lap, if it has one.
     pub(crate) lap: LapProgress,
-    /// They validate and shrink their entries in [`Section::workloads`].
+    /// The cluster's workloads, which validate and shrink their entries in [`Section::workloads`].
     workloads: Vec<Arc<dyn Workload>>,
 }
 
@@ -307,7 +309,7 @@ pub enum Keeps {
     Nothing,
     /// Changes of directories, but none of files.
     Names,
-    /// Also the sizes of files, but none of their bytes.
+    /// Changes of directories and the sizes of files, but none of the files' bytes.
     Sizes,
     /// Changes of files, but none of directories.
     Contents,

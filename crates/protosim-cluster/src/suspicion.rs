@@ -47,7 +47,7 @@ pub enum WarningSign {
     Wrong {
         /// The test, the property or the signature of that failure.
         subject: String,
-        /// A sentence about it.
+        /// A sentence about what has gone wrong.
         text: String,
     },
 }
@@ -98,7 +98,7 @@ struct OpenWait {
     since: Time,
     /// The wait is suspicious once it is longer than this.
     usual: Span,
-    /// It is worth a report once it is also longer than this.
+    /// The wait is worth a report once it is longer than both this and `usual`.
     brief: Span,
 }
 
@@ -171,7 +171,7 @@ impl Signs {
 #[derive(Clone, Copy, Debug)]
 enum Announcement {
     NotNeeded,
-    /// It is due at this real time, if the run is still suspicious then.
+    /// The announcement is due at this real time, if the run is still suspicious then.
     Due(Duration),
     Made,
 }

@@ -21,7 +21,7 @@ use crate::simulation::Simulation;
 /// Times start at zero with the boot, and again with the run.
 #[expect(unused_variables, reason = "the names document the arguments")]
 pub trait Tap: Debug + Send {
-    /// Whether it must see the boot. If not, the run can start from a snapshot.
+    /// Whether the tap must see the boot. If not, the run can start from a snapshot.
     fn records_boot(&self) -> bool;
 
     /// Whether the kernels must trace their system calls.
@@ -53,7 +53,7 @@ pub trait Inspector {
     /// The name of the machine that it inspects.
     fn machine(&self) -> &str;
 
-    /// Whether it waits for a run that stops at a given moment. Earlier runs search for that
+    /// Whether the tool waits for a run that stops at a given moment. Earlier runs search for that
     /// moment.
     fn needs_moment(&self) -> bool;
 

@@ -105,7 +105,7 @@ pub trait Workload: Debug + Send + Sync {
         None
     }
 
-    /// Whether it can judge a run with this kind of fault.
+    /// Whether the workload can judge a run with this kind of fault.
     ///
     /// # Errors
     ///
@@ -119,13 +119,14 @@ pub trait Workload: Debug + Send + Sync {
         config.allows_on(kind, node)
     }
 
-    /// Whether its runs can have the number of requests that `--requests` asks for. `None` leaves
-    /// that to the clients that take their requests from the scenario.
+    /// Whether the workload's runs can have the number of requests that `--requests` asks for.
+    /// `None` leaves that to the clients that take their requests from the scenario.
     fn check_requests(&self, requests: u32) -> Option<Result<(), String>> {
         None
     }
 
-    /// Whether its coordinator calls [`Simulation::twin`]. That costs one more fork in each run.
+    /// Whether the workload's coordinator calls [`Simulation::twin`]. That costs one more fork in
+    /// each run.
     fn needs_twins(&self) -> bool {
         false
     }
@@ -257,15 +258,15 @@ dyn_clone::clone_trait_object!(Coordinator);
 /// A workload's share of the verdict.
 #[derive(Debug, Default)]
 pub struct Judgement {
-    /// The violations that it has found at the end.
+    /// The violations that the workload has found at the end.
     pub findings: Vec<Finding>,
-    /// Why it could not judge the run. Without a finding, the verdict is then unknown.
+    /// Why the workload could not judge the run. Without a finding, the verdict is then unknown.
     pub unknown: Option<String>,
-    /// The properties that it checks. Their results follow from the findings of the run.
+    /// The properties that the workload checks. Their results follow from the findings of the run.
     pub properties: Vec<Property>,
-    /// Further properties whose results it knows itself.
+    /// Further properties whose results the workload knows itself.
     pub results: Vec<PropertyResult>,
-    /// The names of the tests that it has skipped.
+    /// The names of the tests that the workload has skipped.
     pub skipped_tests: Vec<String>,
     /// The results of the other tests, if only the timing of the run can make them fail.
     pub tests: BTreeMap<String, TestCounts>,
@@ -281,8 +282,8 @@ pub struct Judgement {
     pub unattached_plugins: Vec<UnattachedPlugin>,
     /// The places that were wrong along with each finding. A sweep groups signatures by them.
     pub symptoms: Symptoms,
-    /// What it has turned off, and what it has excused.
+    /// What the workload has turned off, and what it has excused.
     pub reservations: Reservations,
-    /// What its experiment has tried.
+    /// What the workload's experiment has tried.
     pub experiments: ExperimentCounts,
 }

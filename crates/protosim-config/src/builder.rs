@@ -46,7 +46,7 @@ pub struct Builder<'a> {
     pub values: Values,
     /// The paths and contents of files for all machines without an image.
     pub common_files: Vec<(String, String)>,
-    /// A directory of those files, in which Python and Node.js must find modules.
+    /// A directory of the `common_files`, in which Python and Node.js must find modules.
     pub module_directory: Option<&'static str>,
     /// The machines so far: all servers, and then the clients.
     pub machines: Vec<MachineConfig>,
@@ -73,9 +73,9 @@ pub(crate) struct Resolved {
 /// What distinguishes the scope of one machine.
 pub(crate) struct Identity<'a> {
     pub(crate) name: &'a str,
-    /// Its index in the cluster.
+    /// The machine's index in the cluster.
     pub(crate) position: u8,
-    /// Its index in its group, or among the clients of its workload.
+    /// The machine's index in its group, or among the clients of its workload.
     pub(crate) index: u8,
     pub(crate) environment: &'a Table,
     pub(crate) files: &'a Table,

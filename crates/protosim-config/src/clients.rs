@@ -47,9 +47,9 @@ pub struct ClientKeys {
 /// What the file says about the clients of one workload.
 #[derive(Debug)]
 pub struct Clients {
-    /// The shared keys in its table.
+    /// The shared keys in the workload's table.
     pub keys: ClientKeys,
-    /// The Compose service in whose image they run.
+    /// The Compose service in whose image the clients run.
     pub container: Option<Definition>,
     pub(crate) workload: &'static str,
     /// Where the file names the workload.

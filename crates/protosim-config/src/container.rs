@@ -17,7 +17,7 @@ use protosim_kernel::{
 
 use crate::lookup::{Environment, program_in_image};
 
-/// Without it, the last lines of a Python program would be missing from reports.
+/// Without this variable, the last lines of a Python program would be missing from reports.
 const UNBUFFERED: &str = "PYTHONUNBUFFERED";
 
 /// The environment that an image and a service add to.
@@ -49,9 +49,9 @@ const USUAL_CAPABILITIES: &str = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID K
 pub struct Definition {
     /// The service, as the Compose file has it.
     pub service: Service,
-    /// Its unpacked image.
+    /// The service's unpacked image.
     pub image: Arc<Image>,
-    /// Each container adds its name and its neighbours to these.
+    /// Each container adds its name and its neighbours to these settings.
     pub(crate) settings: Container,
     /// The user, the environment and the directory of all programs.
     command: Command,

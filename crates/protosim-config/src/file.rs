@@ -161,7 +161,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Whether its machines are dependencies that are not under test.
+    /// Whether the group's machines are dependencies that are not under test.
     pub(crate) const fn is_trusted(&self) -> bool {
         self.trusted || self.mock.is_some()
     }

@@ -31,7 +31,8 @@ const PUBLIC_VARIABLES: &str = "LANG LANGUAGE LC_* LOGNAME TZ USER";
 /// Machines have their own version of these directories, or see them read-only.
 const NOT_OVERLAID: &str = "/bin /boot /dev /etc /lib /lib64 /opt /proc /run /sbin /sys /usr /var";
 
-/// These change all the time, so machines see only those entries that the command refers to.
+/// The temporary directories. They change all the time, so machines see only those entries that the
+/// command refers to.
 const TEMPORARY: [&str; 2] = ["/tmp", "/var/tmp"];
 
 /// The surroundings of a command on the host.

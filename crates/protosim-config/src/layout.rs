@@ -21,10 +21,10 @@ const RESERVED: [&str; 3] = ["any-server", "all-servers", "last-responder"];
 #[derive(Clone, Debug)]
 pub(crate) struct Server<'a> {
     pub(crate) name: String,
-    /// The name of its group.
+    /// The name of the server's group.
     pub(crate) group: &'a Text,
     pub(crate) table: &'a Group,
-    /// Its index in that group.
+    /// The server's index in its group.
     pub(crate) index: u8,
 }
 

@@ -28,7 +28,7 @@ const MODULE_PATHS: [&str; 2] = ["PYTHONPATH", "NODE_PATH"];
 const SYSTEM_PATH: [&str; 6] =
     ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
-/// Machines see these in any case.
+/// Machines see these directories in any case.
 const SYSTEM: [&str; 7] = ["/usr", "/etc", "/bin", "/sbin", "/lib", "/lib32", "/lib64"];
 
 /// A command with one of these characters outside of quotes needs a shell.

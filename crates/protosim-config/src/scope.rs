@@ -26,11 +26,11 @@ pub struct Scope {
     pub environment: Environment,
     /// If the machine has an image: the user, the environment and the directory of its programs.
     pub base: Option<Command>,
-    /// Otherwise their working directory, unless that is `/data`.
+    /// If the machine has no image: the working directory of its programs, unless that is `/data`.
     pub(crate) directory: Option<String>,
     /// The paths and contents of the machine's first files. Commands may name these as programs.
     pub(crate) files: Vec<(String, String)>,
-    /// All machines share it, and so see the same directories of the host.
+    /// All machines share this lookup, and so see the same directories of the host.
     pub(crate) lookup: Rc<RefCell<Lookup>>,
 }
 

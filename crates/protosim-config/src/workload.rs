@@ -43,7 +43,7 @@ pub trait WorkloadTable: Debug + Send + Sync {
         None
     }
 
-    /// Whether it suits the `application` mix better than that for databases.
+    /// Whether the workload suits the `application` mix better than that for databases.
     fn tests_application(&self) -> bool {
         false
     }
@@ -80,32 +80,34 @@ pub trait WorkloadSettings: Any {
 pub struct ServiceUse<'a> {
     /// The name of the service.
     pub name: &'a Text,
-    /// The command line that replaces its entrypoint and its command. It may be empty.
+    /// The command line that replaces the service's entrypoint and its command. It may be empty.
     pub entrypoint: Option<&'a Text>,
-    /// Whether they run its own command, so that it is no server.
+    /// Whether the clients run the service's own command, so that the service is no server.
     pub replaces_server: bool,
 }
 
 /// A setting of which each seed draws one value.
 #[derive(Clone, Debug)]
 pub struct Parameter {
-    /// The name of its placeholder.
+    /// The name of the parameter's placeholder.
     pub name: &'static str,
-    /// Its possible values. There are none if the containers offer nothing.
+    /// The parameter's possible values. There are none if the containers offer nothing.
     pub values: Vec<String>,
 }
 
 /// Decides which workloads can share a test. Their clients are numbered in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// It must see every change to the servers, so it runs alone.
+    /// The workload must see every change to the servers, so it runs alone.
     Exclusive,
-    /// Its clients take the requests of the scenario, and record the history. A run has only one.
+    /// The workload's clients take the requests of the scenario, and record the history. A run has
+    /// only one such workload.
     Requests,
-    /// Its clients work on their own.
+    /// The workload's clients work on their own.
     Independent,
-    /// It runs the commands that it finds on the servers, and has no clients. A file without any
-    /// workload gets it if it finds values for its [parameter](WorkloadTable::parameter).
+    /// The workload runs the commands that it finds on the servers, and has no clients. A file
+    /// without any workload gets it if it finds values for its
+    /// [parameter](WorkloadTable::parameter).
     Discovered,
 }
 

@@ -21,7 +21,7 @@ struct Counts {
     old: u32,
     new: u32,
     printed: u32,
-    /// Its position in a [`Tally`].
+    /// The line's position in a [`Tally`].
     index: usize,
 }
 

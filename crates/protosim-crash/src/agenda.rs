@@ -33,7 +33,7 @@ type Family = (Round, u64, u8);
 struct Entry {
     family: Family,
     pass: u32,
-    /// False if it belongs to another slice.
+    /// False if the entry belongs to another slice.
     is_own: bool,
 }
 
@@ -43,7 +43,7 @@ struct Entry {
 pub(crate) struct Coverage {
     pub(crate) faults: &'static str,
     pub(crate) tried: usize,
-    /// The number at which they can strike.
+    /// The number of crash points at which the round's faults can strike.
     pub(crate) points: usize,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Coverage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Forecast {
     pub(crate) ns: u64,
-    /// Whether it leaves out rounds that have not begun, and whose cost is unknown.
+    /// Whether the forecast leaves out rounds that have not begun, and whose cost is unknown.
     pub(crate) is_lower_bound: bool,
 }
 

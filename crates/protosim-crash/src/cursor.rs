@@ -17,11 +17,11 @@ const SNAPSHOT_TURNS_MIN: u64 = 64;
 /// What a fault has left.
 #[derive(Debug)]
 pub(crate) struct Aftermath {
-    /// It has no processes, and its disk works again.
+    /// The machine after the fault. It has no processes, and its disk works again.
     pub(crate) machine: Machine,
     /// What the program has printed, and how it has ended after a disk error.
     pub(crate) outcome: Outcome,
-    /// Its crash points from a disk error on.
+    /// The program's crash points from a disk error on.
     pub(crate) later: Vec<CrashPoint>,
     /// Whether the disk has failed another call or another file after that.
     pub(crate) has_other_errors: bool,
@@ -44,9 +44,9 @@ impl Aftermath {
 pub(crate) struct Mark {
     /// The hash of all system calls so far.
     pub(crate) hash: u64,
-    /// The number of lines that it has printed.
+    /// The number of lines that the run has printed.
     pub(crate) lines: usize,
-    /// The number of its crash points, including the ignored ones.
+    /// The number of the run's crash points, including the ignored ones.
     all_points: usize,
     turns: u64,
 }
@@ -62,7 +62,7 @@ impl Mark {
 #[derive(Debug)]
 pub(crate) struct Cursor {
     pub(crate) points: Arc<[CrashPoint]>,
-    /// These two have an item for each moment.
+    /// The mark of each moment. `sites` also has an item for each.
     pub(crate) marks: Vec<Mark>,
     pub(crate) sites: Vec<u64>,
     /// All that the run prints.

@@ -59,7 +59,7 @@ pub(crate) struct FailedRun<'a> {
     has_kills: bool,
     /// The moments at which merely stopping the program is harmful.
     unsafe_stops: BTreeMap<usize, Problem>,
-    /// The files that a kill has damaged at any of them.
+    /// The files that a kill has damaged at any of the `unsafe_stops`.
     damaged_by_kills: BTreeSet<&'a str>,
     /// The moments at which a single loss is harmful.
     single_losses: BTreeSet<(usize, Problem)>,

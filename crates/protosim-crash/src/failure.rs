@@ -24,7 +24,7 @@ pub(crate) struct Failure {
     /// The crash points of that run.
     pub(crate) points: Arc<[CrashPoint]>,
     pub(crate) trial: Trial,
-    /// The [site](crate::site) of its moment.
+    /// The [site](crate::site) of the failure's moment.
     pub(crate) site: u64,
     pub(crate) class: Class,
     pub(crate) problem: Problem,
@@ -72,10 +72,10 @@ impl Failure {
 /// What a program has done after a disk error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reaction {
-    /// Whether it has reported success for the work that the failed call belongs to.
+    /// Whether the program has reported success for the work that the failed call belongs to.
     pub(crate) claims_success: bool,
     pub(crate) next_write: NextWrite,
-    /// Whether it has run into further errors, as on a disk that stays full.
+    /// Whether the program has run into further errors, as on a disk that stays full.
     pub(crate) has_other_errors: bool,
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct Reaction {
 pub(crate) enum NextWrite {
     #[default]
     Never,
-    /// Before it has printed anything, as a retry does.
+    /// Before the program has printed anything, as a retry does.
     AtOnce,
     Later,
 }

@@ -59,7 +59,7 @@ impl Fault {
         }
     }
 
-    /// Whether it fails the call that follows its moment.
+    /// Whether the fault fails the call that follows its moment.
     pub(crate) const fn fails_next_call(&self) -> bool {
         matches!(self, Self::Error(DiskError::Full { .. } | DiskError::Write, _))
     }
@@ -133,7 +133,7 @@ impl Round {
         }
     }
 
-    /// Whether it may have faults at this moment.
+    /// Whether the round may have faults at this moment.
     pub(crate) fn applies(self, points: &[CrashPoint], moment: usize) -> bool {
         match self {
             Self::FullDisks | Self::IoErrors => !self.disk_errors(points, moment).is_empty(),
@@ -142,7 +142,7 @@ impl Round {
         }
     }
 
-    /// Its errors for the sync in progress, and for the next call.
+    /// The round's errors for the sync in progress, and for the next call.
     pub(crate) fn disk_errors(self, points: &[CrashPoint], moment: usize) -> Vec<DiskError> {
         let next = points.get(moment);
         match self {

@@ -14,7 +14,7 @@ use crate::options::FaultKind;
 /// The failures with one cause.
 #[derive(Debug)]
 pub(crate) struct Group<'a> {
-    /// What tells it from other groups with its cause: a file format, or a kind of call.
+    /// What tells this group from others with the same cause: a file format, or a kind of call.
     pub(crate) detail: String,
     /// The first one with the most severe problem.
     pub(crate) example: &'a Failure,

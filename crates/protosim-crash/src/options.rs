@@ -221,7 +221,7 @@ pub(crate) enum Program {
 }
 
 impl Program {
-    /// Its name in captures and for `--gdb`, when it runs after a fault.
+    /// The program's name in captures and for `--gdb`, when it runs after a fault.
     pub(crate) const fn name_after_fault(self) -> &'static str {
         match self {
             Self::Setup => "setup",

@@ -58,7 +58,8 @@ impl Problem {
 /// How a disk relates to the reference run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lineage {
-    /// It comes from that very run, so even its timestamps and random bytes must match.
+    /// The disk comes from the reference run itself, so even its timestamps and random bytes must
+    /// match.
     SameRun,
     /// The command has taken another course, as after an error.
     OtherRun,

@@ -17,7 +17,7 @@ use crate::tester::Tester;
 #[derive(Debug)]
 struct Controls {
     trials: Vec<Trial>,
-    /// What it means if they do.
+    /// What it means if the trials pass.
     result: String,
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct Completed {
 #[derive(Debug)]
 pub(crate) struct Reference {
     pub(crate) launcher: Launcher,
-    /// The runs without faults already leave snapshots in these.
+    /// The runs without faults already leave snapshots in these checkers.
     pub(crate) checkers: Checkers,
     /// The machine before and after the command.
     before: Machine,

@@ -31,7 +31,7 @@ use crate::window;
 pub struct ReplayOptions {
     /// Where the output of all programs goes.
     pub logs: Option<PathBuf>,
-    /// Where their system calls go.
+    /// Where the system calls of all programs go.
     pub strace: Option<PathBuf>,
     /// The directory for a copy of the damaged files.
     pub files: Option<PathBuf>,

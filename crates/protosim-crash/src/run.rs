@@ -55,22 +55,22 @@ pub(crate) enum Stage {
     FirstRecovery,
     Repair,
     SecondTry,
-    /// All runs of `--state` share it, so that their output differs only if the files do.
+    /// All runs of `--state` share this stage, so that their output differs only if the files do.
     Observation,
 }
 
 /// What a program has printed, and how it has ended.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
-    /// `None` if it hangs, or was cut short.
+    /// `None` if the program hangs, or was cut short.
     pub(crate) exit: Option<Exit>,
-    /// Whether it was killed because it had printed enough.
+    /// Whether the program was killed because it had printed enough.
     pub(crate) is_cut_short: bool,
     pub(crate) stdout: Vec<String>,
     pub(crate) stderr: Vec<String>,
     /// For each line of `stdout`, the number of lines of `stderr` before it.
     pub(crate) errors_before: Vec<usize>,
-    /// The features that it has asked for, and that are not simulated.
+    /// The features that the program has asked for, and that are not simulated.
     pub(crate) unsupported: BTreeSet<String>,
 }
 
@@ -206,7 +206,7 @@ pub(crate) type NumberedPoint = (CrashPoint, usize);
 /// The state of a run outside of its machine.
 #[derive(Clone, Debug, Default)]
 struct Progress {
-    /// When its processes are killed, on the monotonic clock.
+    /// When the run's processes are killed, on the monotonic clock.
     deadline: u64,
     /// Whether the caller wants to see crash points.
     is_watched: bool,

@@ -126,7 +126,7 @@ impl Step {
         Self { call, inject: SavedFault::of(&trial.fault, points, scope) }
     }
 
-    /// Its task in a run. `None` if the run lacks its call.
+    /// The step's task in a run. `None` if the run lacks the step's call.
     fn task(&self, points: &[CrashPoint], scope: &Scope) -> Option<Task> {
         let number = match &self.call {
             None => points.len() + 1,

@@ -13,11 +13,11 @@ pub(crate) const OUTPUT_VARIABLE: &str = "PROTOSIM_OUTPUT";
 /// The role of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Faults damage it, and its contents are checked.
+    /// Faults damage the path, and its contents are checked.
     Data,
-    /// Its existence matters, because it may be a lock that blocks a second try.
+    /// The path's existence matters, because it may be a lock that blocks a second try.
     Temporary,
-    /// It has no crash points, and matters only if `--state` or `--recover` looks at it.
+    /// The path has no crash points, and matters only if `--state` or `--recover` looks at it.
     Ignored,
 }
 

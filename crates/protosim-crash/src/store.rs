@@ -67,7 +67,7 @@ pub(crate) struct Driver {
     writes: u32,
     /// A second try begins with the last write, so that it reaches new keys at once.
     is_backwards: bool,
-    /// The number of writes that have succeeded, or that it has given up.
+    /// The number of writes that have succeeded, or that the driver has given up.
     finished: u32,
     failed_attempts: u32,
 }

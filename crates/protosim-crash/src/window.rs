@@ -24,13 +24,13 @@ const OUTPUT_CHARS: usize = 30;
 /// A system call in or around an unsafe window.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct WindowCall {
-    /// Its position among the calls that change or sync a file, starting at 1.
+    /// The call's position among the calls that change or sync a file, starting at 1.
     pub(crate) number: usize,
     /// The call and its effect.
     pub(crate) text: String,
     /// The function and the source line, or else the program.
     pub(crate) source: Option<String>,
-    /// Whether a fault right after it causes the failure.
+    /// Whether a fault right after the call causes the failure.
     pub(crate) is_unsafe: bool,
 }
 

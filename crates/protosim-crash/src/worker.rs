@@ -25,7 +25,7 @@ pub(crate) struct Ledger {
     pub(crate) trials: BTreeMap<FaultKind, u64>,
     /// The first task that has crashed the recovery from each disk.
     recoveries: BTreeMap<(u128, FaultKind), Task>,
-    /// By their task, so that their order does not depend on the speed of the threads.
+    /// The failures by their task, so that their order does not depend on the speed of the threads.
     pub(crate) failures: BTreeMap<Task, Vec<Failure>>,
     /// The reasons why some trials have no verdict.
     pub(crate) undecided: BTreeSet<String>,

@@ -14,9 +14,10 @@ use protosim_engine::engine::{DiskError, Time};
 #[derive(Clone, Debug)]
 pub(crate) struct PendingWrite {
     pub(crate) request: Write,
-    /// When the disk completes it, unless the disk hangs.
+    /// When the disk completes the write, unless the disk hangs.
     pub(crate) due: Time,
-    /// The source of all random decisions about it: a hash of the seed and the write's identity.
+    /// The source of all random decisions about the write: a hash of the seed and the write's
+    /// identity.
     pub(crate) dice: Dice,
     pub(crate) state: WriteState,
     /// The fault that was set for this write alone.
@@ -34,24 +35,24 @@ impl PendingWrite {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteState {
     UnderWay,
-    /// Its process crashed, but it still reaches the disk at this time.
+    /// The write's process crashed, but the write still reaches the disk at this time.
     Late(Time),
-    /// It completed, and its process hasn't taken the result yet.
+    /// The write completed, and its process hasn't taken the result yet.
     Done(Result<(), DiskError>),
-    /// A crash resolved it, so its completion has no effect.
+    /// A crash resolved the write, so its completion has no effect.
     Over,
 }
 
 /// The result of looking at a write that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Finish {
-    /// A crash resolved it before.
+    /// A crash resolved the write before.
     Over,
-    /// It isn't complete. Look again at this time.
+    /// The write isn't complete. Look again at this time.
     NotYet(Time),
     /// A late write reached the disk.
     Landed,
-    /// It was reported durable.
+    /// The write was reported durable.
     Durable,
     /// The disk reported an error, and this much of the data remains.
     Failed(Resolution),
@@ -61,7 +62,7 @@ pub(crate) enum Finish {
 #[derive(Clone, Debug)]
 pub(crate) struct PendingRead {
     pub(crate) request: Read,
-    /// When the disk completes it, unless the disk hangs.
+    /// When the disk completes the read, unless the disk hangs.
     pub(crate) due: Time,
     pub(crate) dice: Dice,
 }

@@ -29,7 +29,8 @@ pub(crate) enum Action {
 pub(crate) enum NetworkFault {
     /// The packets on these links are lost.
     Cut(BTreeSet<Link>),
-    /// These containers lose their connections. Unless it is silent, their peers get resets.
+    /// The containers in `nodes` lose their connections. Unless the outage is silent, their peers
+    /// get resets.
     Outage { nodes: NodeSet, is_silent: bool },
 }
 

@@ -52,7 +52,8 @@ pub enum Conclusion {
         /// The exit code of that failure.
         exit_code: u8,
     },
-    /// It has not, or also without faults. That refutes nothing.
+    /// Docker has not shown the failure of the simulation, or has shown it even without faults.
+    /// That refutes nothing.
     Unconfirmed,
     /// The simulation and all attempts have passed.
     BothPass,

@@ -66,7 +66,7 @@ impl Event {
         }
     }
 
-    /// Its first words, without the numbers and IDs that differ from run to run.
+    /// The event's first words, without the numbers and IDs that differ from run to run.
     pub(crate) fn shape(&self) -> String {
         let words = self.text.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
         let words = words.filter(|word| word.len() > 1 && word.chars().all(char::is_alphabetic));
@@ -92,9 +92,9 @@ impl Flow {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Segment<'a> {
     pub(crate) flow: Flow,
-    /// Whether it requests a connection.
+    /// Whether the segment requests a connection.
     pub(crate) is_syn: bool,
-    /// The sequence number after its data. A datagram has none.
+    /// The sequence number after the segment's data. A datagram has none.
     pub(crate) end: Option<u32>,
     pub(crate) data: &'a [u8],
 }

@@ -18,7 +18,7 @@ pub(crate) struct Address {
 /// Where a frame comes from, and where it goes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Route {
-    /// The index of its bridge.
+    /// The index of the frame's bridge.
     pub(crate) network: usize,
     pub(crate) from: Address,
     pub(crate) to: Address,
@@ -26,7 +26,7 @@ pub(crate) struct Route {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Frame {
-    /// As a packet socket has it, with the offload header.
+    /// The frame as a packet socket has it, with the offload header.
     pub(crate) bytes: Vec<u8>,
     pub(crate) route: Route,
     pub(crate) tcp: Option<TcpHeader>,
@@ -65,7 +65,7 @@ impl Frame {
         &self.bytes[self.data.clone()]
     }
 
-    /// Whether it requests a connection.
+    /// Whether the frame requests a connection.
     pub(crate) fn is_syn(&self) -> bool {
         self.tcp.as_ref().is_some_and(|tcp| tcp.syn && !tcp.ack)
     }

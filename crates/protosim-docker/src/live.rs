@@ -23,9 +23,9 @@ pub(crate) struct Life {
     pub(crate) container: String,
     pub(crate) started_at: Duration,
     pub(crate) lines: Vec<String>,
-    /// Whether its log has ended.
+    /// Whether the log of this life has ended.
     pub(crate) has_all_lines: bool,
-    /// Whether Docker has sent it a signal.
+    /// Whether Docker has sent the container a signal.
     pub(crate) is_signalled: bool,
     pub(crate) exit_code: Option<u8>,
 }

@@ -47,7 +47,7 @@ pub(crate) struct Project<'a> {
     pub(crate) fault_requests: Option<UnixListener>,
     /// The connection for requests to the relay.
     relay: Option<UnixStream>,
-    /// Only the user can enter it, because it has secrets and the relay's socket.
+    /// Only the user can enter this directory, because it has secrets and the relay's socket.
     pub(crate) scratch: TempDir,
 }
 

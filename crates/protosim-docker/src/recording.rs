@@ -26,7 +26,7 @@ const OVERTIME: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     pub(crate) at: Duration,
-    /// The number of events that precede it.
+    /// The number of events that precede the step.
     pub(crate) position: usize,
     pub(crate) action: Action,
 }

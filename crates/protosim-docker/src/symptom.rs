@@ -22,7 +22,8 @@ pub(crate) enum Symptom {
     SuiteFails {
         code: u8,
         cause: String,
-        /// Its last line, in the same form. The errors of earlier retries can displace that.
+        /// The suite's last line, in the same form as `cause`. The errors of earlier retries can
+        /// displace that line from `cause`.
         last_words: String,
     },
     SuiteHangs,

@@ -50,10 +50,10 @@ struct Cue {
     pattern: Pattern,
     /// Which matching event after the previous cue is meant, starting at 1.
     occurrence: usize,
-    /// Whether it is the first such event of the whole run, and so may have passed already.
+    /// Whether the cue is the first such event of the whole run, and so may have passed already.
     is_landmark: bool,
     closes_fence: bool,
-    /// How long to wait for it, after the previous cue.
+    /// How long to wait for the cue, after the previous cue.
     patience: Duration,
 }
 

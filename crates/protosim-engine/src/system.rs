@@ -61,7 +61,7 @@ pub struct System {
     /// Whether each new runner makes trials.
     is_trial: bool,
     names: Names,
-    /// Ends its runs early.
+    /// Ends the system's runs early.
     pub cancellation: Cancellation,
     /// The options before the subcommand, which commands in reports repeat.
     pub options: Vec<String>,
@@ -231,8 +231,8 @@ impl System {
         self.run_cost > 1
     }
 
-    /// Whether its scenarios may have [branches](crate::scenario::Branch), so that a search can be
-    /// guided. That needs many cheap runs, and servers whose state is visible.
+    /// Whether the system's scenarios may have [branches](crate::scenario::Branch), so that a
+    /// search can be guided. That needs many cheap runs, and servers whose state is visible.
     #[must_use]
     pub const fn can_branch(&self) -> bool {
         !self.has_costly_runs()

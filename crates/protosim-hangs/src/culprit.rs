@@ -18,24 +18,24 @@ const GO_HANDLERS: &[&str] = &[".ServeHTTP", ".processUnaryRPC"];
 /// The reason to suspect a thread, strongest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Evidence {
-    /// It is part of a cycle.
+    /// The thread is part of a cycle.
     Deadlock,
-    /// The holder of its lock no longer exists.
+    /// The holder of the thread's lock no longer exists.
     AbandonedLock,
-    /// The peer no longer has its connection.
+    /// The peer no longer has the thread's connection.
     HalfOpen,
-    /// It waits for a lock, although it has work to do.
+    /// The thread waits for a lock, although it has work to do.
     Lock,
-    /// It blocks a server that has work to do.
+    /// The thread blocks a server that has work to do.
     BlockedServer,
-    /// It belongs to a command, and waits for a server.
+    /// The thread belongs to a command, and waits for a server.
     NoReply,
-    /// It belongs to a command, and waits for something else.
+    /// The thread belongs to a command, and waits for something other than a server.
     BlockedCommand,
-    /// It belongs to a command, but only sleeps, polls, or waits for its own threads.
+    /// The thread belongs to a command, but only sleeps, polls, or waits for its own threads.
     UnfinishedCommand,
-    /// It has waited for long in the user's code or for a library's lock, which an
-    /// idle thread may do too.
+    /// The thread has waited for long in the user's code or for a library's lock, which an idle
+    /// thread may do too.
     LongWait,
 }
 

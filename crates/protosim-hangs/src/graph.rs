@@ -28,7 +28,7 @@ pub(crate) struct MachineStatus<'a> {
     pub(crate) is_suspect: bool,
     pub(crate) expectations: BTreeMap<Job, Expectation>,
     pub(crate) clock_offset: i128,
-    /// All of its TCP connections, including those that no process has open.
+    /// All of the machine's TCP connections, including those that no process has open.
     pub(crate) connections: Vec<ConnectionStatus>,
 }
 

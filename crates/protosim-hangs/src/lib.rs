@@ -41,28 +41,29 @@ pub use self::survivors::{Blockage, Survivor, survivors};
 /// A running machine to examine.
 #[derive(Debug)]
 pub struct Subject<'a> {
-    /// Its host name.
+    /// The machine's host name.
     pub name: &'a str,
-    /// The name that it shares with its replicas.
+    /// The name that the machine shares with its replicas.
     pub group: &'a str,
-    /// The addresses under which its peers see it.
+    /// The addresses under which the machine's peers see it.
     pub addresses: Vec<Ipv4Addr>,
-    /// Whether its threads can explain the failure. If not, it only counts as a network peer.
+    /// Whether the machine's threads can explain the failure. If not, it only counts as a network
+    /// peer.
     pub is_suspect: bool,
     /// The programs for which the test is waiting.
     pub expectations: BTreeMap<Job, Expectation>,
-    /// Its monotonic clock minus the time of the run, in nanoseconds.
+    /// The machine's monotonic clock minus the time of the run, in nanoseconds.
     pub clock_offset: i128,
-    /// It is forked, but not changed.
+    /// The machine itself, which is forked, but not changed.
     pub kernel: &'a mut Machine,
 }
 
 /// What a program should have done by now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expectation {
-    /// It is a command, such as a test suite.
+    /// The program is a command, such as a test suite.
     Exits,
-    /// It is a server that is still starting.
+    /// The program is a server that is still starting.
     BecomesReady,
 }
 
@@ -80,11 +81,11 @@ pub struct Hang {
 /// The strength of the evidence against some threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Certainty {
-    /// They may just be idle, or slow.
+    /// The threads may just be idle, or slow.
     Possible,
-    /// They have been blocked for long, although their process has work to do.
+    /// The threads have been blocked for long, although their process has work to do.
     Likely,
-    /// Nothing is left that could wake them.
+    /// Nothing is left that could wake the threads.
     Stuck,
 }
 

@@ -17,11 +17,11 @@ const SENDERS: [&str; 2] = ["send", "put"];
 pub struct Survivor {
     /// Such as `goroutine 7`.
     pub label: String,
-    /// Its innermost frame in the program's own code, or else in a library.
+    /// The survivor's innermost frame in the program's own code, or else in a library.
     pub site: Frame,
-    /// Its frames outside the runtime, innermost first.
+    /// The survivor's frames outside the runtime, innermost first.
     pub frames: Vec<String>,
-    /// Set if only another thread or a peer can wake it.
+    /// Set if only another thread or a peer can wake the survivor.
     pub blockage: Option<Blockage>,
 }
 
@@ -32,7 +32,7 @@ pub struct Blockage {
     pub object: String,
     /// Whether healthy threads wait in this way while they have no work. None does so for a lock.
     pub may_be_idle: bool,
-    /// When its system call began. A goroutine makes none.
+    /// When the thread's system call began. A goroutine makes none.
     pub since: Option<u64>,
 }
 

@@ -15,21 +15,21 @@ pub(crate) enum ThreadId {
 pub(crate) struct Thread {
     pub(crate) id: ThreadId,
     pub(crate) name: String,
-    /// Whether it runs the program's `main`.
+    /// Whether the thread runs the program's `main`.
     pub(crate) is_main: bool,
     pub(crate) wait: Wait,
-    /// The syscall in which it is blocked. A goroutine has none.
+    /// The syscall in which the thread is blocked. A goroutine has none.
     pub(crate) call: Option<BlockedCall>,
     pub(crate) stack: Stack,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) enum Wait {
-    /// It is running.
+    /// The thread is running.
     Nothing,
     Sleep,
     Lock(Lock),
-    /// Another thread must notify it. This is a phrase such as "a condition variable".
+    /// Another thread must notify this one. This is a phrase such as "a condition variable".
     Notification(String),
     /// The exit of another thread, whose ID may be unknown.
     Join(Option<u32>),
@@ -49,7 +49,7 @@ pub(crate) struct Lock {
     /// Such as "mutex".
     pub(crate) kind: String,
     pub(crate) address: Option<u64>,
-    /// The global variable that contains it.
+    /// The global variable that contains the lock.
     pub(crate) variable: Option<String>,
     pub(crate) holder: Holder,
 }

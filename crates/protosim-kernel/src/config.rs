@@ -93,9 +93,9 @@ pub struct Command {
     pub directory: String,
     /// The rows and columns of the user's terminal, if that replaces the standard streams.
     pub terminal: Option<[u16; 2]>,
-    /// Its standard streams, unless it has that terminal.
+    /// The command's standard streams, unless it has the user's terminal.
     pub stdio: Stdio,
-    /// Whether it starts a container.
+    /// Whether the command starts a container.
     pub namespace: PidNamespace,
     /// The user that the program runs as.
     pub user: User,
@@ -118,10 +118,10 @@ pub enum Stdio {
 /// The place of a command among the processes of its machine. See `pid_namespaces(7)`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PidNamespace {
-    /// It gets the next process ID.
+    /// The command gets the next process ID.
     #[default]
     Existing,
-    /// Process IDs start over, and it is process 1.
+    /// Process IDs start over, and the command is process 1.
     New,
     /// Process IDs start over. A built-in process 1 reaps orphans, and forwards signals to it.
     NewWithInit,
@@ -151,9 +151,9 @@ impl Default for Owner {
 /// 1000, who cannot gain any privilege.
 #[derive(Clone, Debug, Default)]
 pub struct User {
-    /// Its user and its primary group.
+    /// The job's user and primary group.
     pub ids: Owner,
-    /// Its supplementary groups.
+    /// The job's supplementary groups.
     pub groups: Vec<u32>,
     /// The capabilities that root has in this job, one bit for each.
     pub capabilities: u64,
@@ -168,6 +168,6 @@ pub struct Forward {
     pub from: SocketAddrV4,
     /// The real receiver.
     pub to: SocketAddrV4,
-    /// Whether it applies to UDP instead of TCP.
+    /// Whether the forwarding applies to UDP instead of TCP.
     pub is_udp: bool,
 }

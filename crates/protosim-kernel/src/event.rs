@@ -28,9 +28,9 @@ pub enum Stream {
 /// How a process has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Exit {
-    /// It called `exit` with this code.
+    /// The process called `exit` with this code.
     Code(u8),
-    /// A signal ended it.
+    /// A signal ended the process.
     Signal(Signal),
 }
 
@@ -43,14 +43,14 @@ pub enum Event {
     Line {
         /// The job that owns the stream.
         job: Job,
-        /// The descriptor or device that it went to.
+        /// The descriptor or device that the line went to.
         stream: Stream,
         /// The line without its end. Invalid UTF-8 is replaced.
         text: String,
     },
     /// The first process of a job has ended. Its descendants may still run.
     Exited {
-        /// As [`Machine::start`](crate::Machine::start) returned it.
+        /// The job, as [`Machine::start`](crate::Machine::start) returned it.
         job: Job,
         /// The cause.
         exit: Exit,
@@ -59,11 +59,11 @@ pub enum Event {
     Crashed {
         /// The job of the process.
         job: Job,
-        /// The path of its executable.
+        /// The path of the process's executable.
         program: String,
-        /// The signal that ended it.
+        /// The signal that ended the process.
         signal: Signal,
-        /// Whether it has a parent in the job, which can handle the crash.
+        /// Whether the process has a parent in the job, which can handle the crash.
         has_parent: bool,
         /// One line for each frame, innermost first.
         backtrace: Vec<String>,
@@ -78,23 +78,23 @@ pub enum Event {
     Held {
         /// The thread ID.
         thread: u32,
-        /// What it is about to do.
+        /// What the thread is about to do.
         at: HeldAt,
         /// How long the thread is paused, in nanoseconds.
         span: u64,
     },
     /// A stall has made a message late.
     Late {
-        /// The port of its receiver.
+        /// The port of the message's receiver.
         port: u16,
         /// The delay in nanoseconds.
         span: u64,
     },
     /// A [planned](crate::Machine::plan_network_fault) fault has begun.
     Disrupted {
-        /// What it does.
+        /// What the fault does.
         kind: NetworkFaultKind,
-        /// The port of the server that it affects.
+        /// The port of the server that the fault affects.
         port: u16,
     },
     /// A schedule has preempted a thread for the first time.
@@ -103,7 +103,7 @@ pub enum Event {
     Released {
         /// The thread that was held.
         thread: u32,
-        /// The thread that has changed the memory that it is about to use.
+        /// The thread that has changed the memory that the held thread is about to use.
         overtaker: u32,
     },
     /// A program has asked for something that is not simulated, such as `ioctl 0x5413`, and got an
@@ -111,7 +111,7 @@ pub enum Event {
     Unsupported(String),
     /// A finished call, if [`Machine::trace`](crate::Machine::trace) has asked for them.
     Call {
-        /// When it began, in nanoseconds of the monotonic clock.
+        /// When the call began, in nanoseconds of the monotonic clock.
         began: u64,
         /// The call in the notation of `strace`.
         line: String,
@@ -190,7 +190,7 @@ pub struct Written {
     pub old_size: u64,
     /// Whether the write has `O_APPEND`.
     pub is_append: bool,
-    /// Whether it needs a new block, so that a full disk would fail it.
+    /// Whether the write needs a new block, so that a full disk would fail it.
     pub needs_space: bool,
 }
 

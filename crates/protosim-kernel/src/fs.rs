@@ -117,7 +117,7 @@ pub(crate) struct FileSystem {
     /// Syncs in progress, and the files that await write-back.
     syncs: sync::Syncs,
     aio: aio::Aio,
-    /// It is empty unless the simulator has begun a recording.
+    /// The footprint is empty unless the simulator has begun a recording.
     footprint: Footprint,
     lookups: Option<lookups::Recorder>,
     misses: misses::Misses,
@@ -200,7 +200,7 @@ pub(crate) struct Handle {
     is_linkable: bool,
     /// Whether a process runs the file, which forbids writing to it.
     is_executed: bool,
-    /// The inotify event that closing it causes, or zero.
+    /// The inotify event that closing the file causes, or zero.
     close_event: u32,
 }
 
@@ -216,7 +216,8 @@ struct Caller {
 struct Vfs<'a> {
     kernel: &'a mut Kernel,
     platform: &'a mut dyn Platform,
-    /// It determines permissions and `/proc/self`. It is `None` when the simulator itself acts.
+    /// The caller, which determines permissions and `/proc/self`. `None` when the simulator itself
+    /// acts.
     caller: Option<Caller>,
 }
 

@@ -76,7 +76,7 @@ impl Machine {
         self.kernel.scheduler.seed = Some(Seed(seed));
     }
 
-    /// Its settings. Programs that are running may have read them already.
+    /// The machine's settings. Programs that are running may have read them already.
     pub fn config_mut(&mut self) -> &mut Config {
         std::sync::Arc::make_mut(&mut self.kernel.config)
     }

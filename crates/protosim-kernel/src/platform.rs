@@ -108,24 +108,25 @@ impl Turn {
 /// The reason why a thread has stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trap {
-    /// It makes a system call. The program counter points past the instruction.
+    /// The thread makes a system call. The program counter points past the instruction.
     Call,
     /// The CPU has raised an exception.
     Fault {
-        /// The signal that Linux sends for it.
+        /// The signal that Linux sends for the exception.
         signal: u8,
         /// The `si_code` of the signal.
         code: i32,
         /// The `si_addr` of the signal.
         address: u64,
-        /// Its details for `sigcontext`: the error code and its number, or the syndrome and zero.
+        /// The exception's details for `sigcontext`: the error code and the exception's number, or
+        /// the syndrome and zero.
         exception: [u64; 2],
     },
-    /// It has used up its clock reads.
+    /// The thread has used up its clock reads.
     Preempted,
     /// The count of a [`Tripwire`] has run out. The instruction there has not been executed.
     Reached,
-    /// It waits for another thread in a loop without calls.
+    /// The thread waits for another thread in a loop without calls.
     Spinning,
     /// The platform cannot go on.
     Failed(Failure),
@@ -158,7 +159,7 @@ pub enum Failure {
     /// A real syscall has failed.
     #[error("the host has refused to {action}: {}", std::io::Error::from_raw_os_error(*.errno))]
     Refused {
-        /// Its purpose, such as `map a file`.
+        /// The syscall's purpose, such as `map a file`.
         action: &'static str,
         /// The host's error number.
         errno: i32,
@@ -208,7 +209,7 @@ pub enum HostFile {
     Regular {
         /// The size in bytes.
         size: u64,
-        /// Whether it may be executed.
+        /// Whether the file may be executed.
         is_executable: bool,
         /// The real modification time, in seconds since 1970. Programs must not see it.
         modified: u64,
@@ -219,7 +220,7 @@ pub enum HostFile {
     Link(String),
     /// A file whose mode does not let programs read it.
     Forbidden {
-        /// Whether it is a directory.
+        /// Whether the file is a directory.
         is_directory: bool,
     },
 }

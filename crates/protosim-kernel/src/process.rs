@@ -122,33 +122,34 @@ pub(crate) struct Process {
     pub(crate) limits: Limits,
     /// The absolute path of the executable.
     pub(crate) program: String,
-    /// The addresses of the strings of its arguments and of its environment.
+    /// The addresses of the strings of the process's arguments and of its environment.
     arguments: Range<u64>,
     environment: Range<u64>,
-    /// The auxiliary vector that its program has started with.
+    /// The auxiliary vector that the process's program has started with.
     auxiliary: Vec<u8>,
-    /// Present while its dynamic linker runs with placeholders.
+    /// Present while the process's dynamic linker runs with placeholders.
     linking: Option<Box<linking::Linking>>,
-    /// Whether it has called `execve` since it was forked.
+    /// Whether the process has called `execve` since it was forked.
     has_executed: bool,
-    /// The executable that its parent ran when it forked. Empty for the first process of a job.
+    /// The executable that the process's parent ran when it forked. Empty for the first process of
+    /// a job.
     forked_from: String,
     space: Space,
     parent: Pid,
     pub(crate) group: Pid,
     pub(crate) session: Pid,
-    /// Whether it is the first process of its job, whose exit is reported to the simulator.
+    /// Whether the process is the first of its job, whose exit is reported to the simulator.
     leads_job: bool,
-    /// Whether it is process 1, which ignores the signals that it does not handle.
+    /// Whether this is process 1, which ignores the signals that it does not handle.
     is_init: bool,
     /// The thread that waits in `vfork` until this process calls `execve` or ends.
     vfork_parent: Option<Pid>,
-    /// The signal that its parent gets when it ends.
+    /// The signal that the parent gets when this process ends.
     exit_signal: Option<Signal>,
     settings: Settings,
     /// The dispositions from `sigaction`. All other signals have their default action.
     actions: BTreeMap<Signal, Action>,
-    /// The pending signals that any of its threads may take.
+    /// The pending signals that any of the process's threads may take.
     pending: Vec<Info>,
     /// Counts the signals that have become pending, for edge-triggered epoll on a signalfd.
     signals: u64,
@@ -171,12 +172,12 @@ pub(crate) struct Thread {
     name: Vec<u8>,
     priority: Priority,
     pub(crate) registers: Registers,
-    /// The index of its slot in [`VECTOR_AREAS`](crate::platform::VECTOR_AREAS).
+    /// The index of the thread's slot in [`VECTOR_AREAS`](crate::platform::VECTOR_AREAS).
     vector_area: u64,
     state: State,
-    /// The process that has attached to it with `ptrace`.
+    /// The process that has attached to the thread with `ptrace`.
     stopped_by: Option<Pid>,
-    /// The signals that it blocks.
+    /// The signals that the thread blocks.
     mask: SignalSet,
     /// The mask to restore when the current call has ended.
     saved_mask: Option<SignalSet>,
@@ -186,25 +187,25 @@ pub(crate) struct Thread {
     clear_tid: u64,
     /// The address from `set_robust_list(2)`.
     robust_list: u64,
-    /// Its entry in the queue of a futex.
+    /// The thread's entry in the queue of a futex.
     waiter: Option<Waiter>,
     futex_retries: Option<Retries>,
-    /// The end of the last hold during which it has asked early for an interpreter's lock.
+    /// The end of the last hold during which the thread has asked early for an interpreter's lock.
     asked_until: Nanos,
-    /// How often in a row it has polled without progress.
+    /// How often in a row the thread has polled without progress.
     polls: u32,
     repeats: Repeats,
-    /// The platform's hint that it may be in a spin loop, kept from one turn to the next.
+    /// The platform's hint that the thread may be in a spin loop, kept from one turn to the next.
     may_spin: bool,
-    /// Faults that pause threads repeatedly leave it alone until this time.
+    /// Faults that pause threads repeatedly leave this one alone until this time.
     spared_until: Nanos,
-    /// How far it has come with giving up a held goroutine.
+    /// How far the thread has come with giving up a held goroutine.
     yielding: goroutine_holds::Yielding,
-    /// Why its next turn follows a pause, if it does.
+    /// Why the thread's next turn follows a pause, if it does.
     activation: Option<Activation>,
-    /// What else it has just done that a stall can name, such as reading the wall clock.
+    /// What else the thread has just done that a stall can name, such as reading the wall clock.
     pub(crate) last_act: Option<Activation>,
-    /// When `clone` has created it. Zero for the first thread of a program.
+    /// When `clone` has created the thread. Zero for the first thread of a program.
     started: Nanos,
     cpu_time: Nanos,
 }
@@ -219,15 +220,15 @@ struct Repeats {
 /// The scheduling state of a thread.
 #[derive(Clone, Debug)]
 enum State {
-    /// It executes instructions, from this time on.
+    /// The thread executes instructions, from this time on.
     Running {
         from: Nanos,
     },
-    /// It has made a call, which the kernel serves from this time on.
+    /// The thread has made a call, which the kernel serves from this time on.
     Entering {
         from: Nanos,
     },
-    /// A fault has paused it at a code location. Signals wait for the end of its next turn.
+    /// A fault has paused the thread at a code location. Signals wait for the end of its next turn.
     Preempted {
         until: Nanos,
     },
@@ -239,10 +240,10 @@ enum State {
 struct Blocked {
     number: Sysno,
     attempt: Attempt,
-    /// When it is tried again even if nothing has changed, on the monotonic clock.
+    /// When the syscall is tried again even if nothing has changed, on the monotonic clock.
     until: Option<Nanos>,
     on_signal: OnSignal,
-    /// The wait queues that it is in.
+    /// The wait queues that the syscall is in.
     channels: Vec<Channel>,
     is_woken: bool,
 }
@@ -282,7 +283,7 @@ impl Thread {
 /// A process that has ended, and whose parent has not asked for its status yet.
 #[derive(Clone, Debug)]
 struct Zombie {
-    /// It has no descriptors, and its address space is gone.
+    /// The ended process. It has no descriptors, and its address space is gone.
     process: Process,
     name: Vec<u8>,
     exit: Exit,

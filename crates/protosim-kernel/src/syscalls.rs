@@ -63,25 +63,25 @@ pub(crate) struct Declaration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Support {
     Full,
-    /// Some of its features are missing, or differ from Linux.
+    /// Some of the syscall's features are missing, or differ from Linux.
     Partial,
-    /// It succeeds, and has no effect.
+    /// The syscall succeeds, and has no effect.
     Ignored,
-    /// It needs privileges that the user lacks.
+    /// The syscall needs privileges that the user lacks.
     Denied,
-    /// Linux can be built without it, and runtimes probe for it at each start.
+    /// Linux can be built without the syscall, and runtimes probe for it at each start.
     Absent,
 }
 
 /// What the scheduler must know about a syscall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trait {
-    /// It changes nothing that a blocked syscall polls for. Futexes and signals wake their threads
-    /// directly.
+    /// The syscall changes nothing that a blocked syscall polls for. Futexes and signals wake their
+    /// threads directly.
     Local,
-    /// It never makes progress.
+    /// The syscall never makes progress.
     Idle,
-    /// It has made no progress if it returns zero.
+    /// The syscall has made no progress if it returns zero.
     Polls,
 }
 

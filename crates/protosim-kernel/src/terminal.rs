@@ -33,7 +33,7 @@ const DECISECOND: Nanos = 100 * MILLISECOND;
 /// A node of `/dev/pts`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Device {
-    /// Opening it creates a terminal, and gives its master.
+    /// Opening the multiplexer creates a terminal, and gives its master.
     Multiplexer,
     Slave(u8),
 }
@@ -84,7 +84,7 @@ struct Terminal {
     is_hung_up: bool,
     /// The number of open slaves, once there has been one.
     slaves: Option<u32>,
-    /// The session that it controls, and the foreground group of that session.
+    /// The session that the terminal controls, and the foreground group of that session.
     session: Option<Pid>,
     foreground: Option<Pid>,
     /// When the master has last written.

@@ -10,7 +10,7 @@ use std::ops::Deref;
 #[derive(Clone, Debug)]
 pub(crate) struct Tracked<K, V> {
     entries: BTreeMap<K, V>,
-    /// It may contain duplicates, and the keys of removed entries.
+    /// The keys of dirty entries. The list may contain duplicates, and the keys of removed entries.
     dirty: Vec<K>,
 }
 

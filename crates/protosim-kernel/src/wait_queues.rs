@@ -60,9 +60,9 @@ pub(crate) fn depends_on_signals(kernel: &Kernel, id: FileId) -> bool {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Waiter {
-    /// It stays in its queues until the next attempt at its call.
+    /// A thread, which stays in its queues until the next attempt at its call.
     Thread(Pid),
-    /// It stays in its queue for as long as it is in the interest list.
+    /// An epoll interest, which stays in its queue for as long as it is in the interest list.
     Interest { instance: FileId, key: epoll::Key },
 }
 

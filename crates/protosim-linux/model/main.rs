@@ -30,11 +30,11 @@ const EXIT: u32 = 999;
 /// The next thing that the worker does.
 #[derive(Clone, Copy)]
 enum Step {
-    /// It sends a request to the stub with this index.
+    /// The worker sends a request to the stub with this index.
     Request(usize),
-    /// It faults or ends, for which it needs its owner thread.
+    /// The worker faults or ends, for which it needs its owner thread.
     Return,
-    /// Its hosting process is killed, if it has one.
+    /// The worker's hosting process is killed, if it has one.
     Die,
 }
 

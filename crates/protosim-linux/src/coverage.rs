@@ -25,7 +25,7 @@ impl Coverage {
 /// The coverage of one executable or library.
 #[derive(Clone, Debug)]
 pub struct ProgramCoverage {
-    /// Its path.
+    /// The path of the executable or library.
     pub program: String,
     /// The functions by their names. All copies of a generic function count as one.
     pub functions: BTreeMap<String, FunctionCoverage>,
@@ -36,10 +36,10 @@ pub struct ProgramCoverage {
 /// The coverage of one function.
 #[derive(Clone, Debug, Default)]
 pub struct FunctionCoverage {
-    /// The bytes of its code.
+    /// The bytes of the function's code.
     pub size: u64,
-    /// Its file and its first line.
+    /// The function's file and first line.
     pub source: Option<(String, u32)>,
-    /// Whether it has run. With a line table, an inlined copy counts too.
+    /// Whether the function has run. With a line table, an inlined copy counts too.
     pub has_run: bool,
 }

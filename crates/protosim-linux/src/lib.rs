@@ -109,8 +109,8 @@ pub struct Options {
 /// Where boots are kept for later commands.
 #[derive(Clone, Debug)]
 pub struct BootCache {
-    /// It belongs to the cache alone, which deletes its oldest files beyond 4 GiB, or beyond a
-    /// tenth of the free space.
+    /// The directory belongs to the cache alone, which deletes its oldest files beyond 4 GiB, or
+    /// beyond a tenth of the free space.
     pub directory: PathBuf,
     /// A boot that takes less real time is not kept.
     pub slow: Duration,
@@ -144,31 +144,31 @@ impl Default for Options {
 /// The reason why this computer cannot run programs.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is not Linux on x86-64 or ARM64.
+    /// This computer does not run Linux on x86-64 or ARM64.
     #[error(
         "programs run only on Linux on x86-64 or ARM64, and this is {OS} on {ARCH}: \
          use a container or a virtual machine"
     )]
     Unsupported,
-    /// It translates this process, and so cannot intercept its system calls.
+    /// An emulator translates this process, so system calls cannot be intercepted.
     #[error(
         "this build for {ARCH} runs in an emulator, such as QEMU's user mode or Rosetta, which \
          cannot intercept system calls: use a build and a container for the real CPU"
     )]
     Emulated,
-    /// Its kernel or its CPU lacks something.
+    /// This computer's kernel or CPU lacks something.
     #[error("this computer cannot run programs: {0}")]
     Unsuitable(&'static str),
-    /// It refuses a seccomp filter.
+    /// This computer refuses a seccomp filter.
     #[error(
         "this kernel cannot intercept system calls: {0}. It needs CONFIG_SECCOMP_FILTER, \
          and a container must allow the calls seccomp and prctl"
     )]
     NoSeccomp(io::Error),
-    /// It refuses a memory file or a mapping.
+    /// This computer refuses a memory file or a mapping.
     #[error("cannot create shared memory: {0}")]
     Memory(#[from] io::Error),
-    /// It refuses to execute the stub.
+    /// This computer refuses to execute the stub.
     #[error(
         "cannot start a process from memory: {0}. /proc must be mounted, and the sysctl \
          vm.memfd_noexec must be 0"
@@ -191,7 +191,7 @@ pub struct SpinLoop {
 /// The work of a [`Host`] and its machines so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
-    /// The CPU time of its thread and of all its processes.
+    /// The CPU time of the host's thread and of all its processes.
     pub cpu_time: Duration,
     /// How often a kernel has resumed a thread.
     pub turns: u64,
@@ -203,7 +203,8 @@ pub struct Usage {
     pub forks: u64,
     /// The bytes that kernels have copied from and to the memory of programs.
     pub copied_bytes: u64,
-    /// The bytes that its thread has allocated. Only the [`Allocator`] of x86-64 counts them.
+    /// The bytes that the host's thread has allocated. Only the [`Allocator`] of x86-64 counts
+    /// them.
     pub allocated_bytes: u64,
 }
 
@@ -337,7 +338,7 @@ impl Host {
         Ok(Machine::new(config, seed, self.native.platform(self.cancel.clone())?))
     }
 
-    /// Its work so far. This takes about a microsecond for each real process.
+    /// The host's work so far. This call takes about a microsecond for each real process.
     #[must_use]
     pub fn usage(&self) -> Usage {
         self.native.usage()

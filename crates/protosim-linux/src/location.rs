@@ -89,11 +89,11 @@ pub struct Survey {
 pub struct Site {
     /// Never [`CodeLocation::Named`].
     pub location: CodeLocation,
-    /// The machines that have visited it, by the numbers that they got for the survey.
+    /// The machines that have visited the instruction, by the numbers that they got for the survey.
     pub machines: Vec<u8>,
     /// Why preempting a thread here may expose a race condition.
     pub sharing: Sharing,
-    /// Whether it is a channel operation, a call of a lock, or an atomic instruction.
+    /// Whether the instruction is a channel operation, a call of a lock, or an atomic instruction.
     pub synchronizes: bool,
     /// Whether the code is the program's own, and not that of a well-known library.
     pub is_own: bool,
@@ -103,7 +103,7 @@ pub struct Site {
     pub crowd: u32,
     /// The number of threads that were seen to use memory here.
     pub threads: usize,
-    /// Numbers for the words of memory on which it has conflicted with another thread.
+    /// Numbers for the words of memory on which the instruction has conflicted with another thread.
     pub variables: Vec<usize>,
 }
 
@@ -134,13 +134,13 @@ impl Site {
 /// What a [`Site`] has to do with other threads. Later variants are stronger evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sharing {
-    /// Nothing: its process has one thread, and it uses private memory.
+    /// Nothing: the site's process has one thread, and it uses private memory.
     Private,
-    /// Its process has other threads.
+    /// The site's process has other threads.
     Possible,
-    /// It is in an interpreter, which lets a waiting thread in at its next safe point.
+    /// The site is in an interpreter, which lets a waiting thread in at its next safe point.
     Interpreter,
-    /// It takes a lock, is atomic, or uses memory that processes share.
+    /// The site takes a lock, is atomic, or uses memory that processes share.
     Intended,
     /// Another thread has used the same memory, and one of the two has written it.
     Observed,

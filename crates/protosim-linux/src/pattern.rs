@@ -42,7 +42,7 @@ impl Pattern {
         )
     }
 
-    /// Whether it names specific lines rather than whole files.
+    /// Whether the pattern names specific lines rather than whole files.
     #[must_use]
     pub fn has_lines(&self) -> bool {
         matches!(self, Self::Source(_, lines) if *lines != Self::ALL_LINES)

@@ -31,7 +31,7 @@ const HALF_OPEN_PPM: u32 = 500_000;
 pub enum Segment<M> {
     /// Opens connection `id`.
     Open { id: u32 },
-    /// The other end has opened it too.
+    /// The other end has opened the connection too.
     Accept { id: u32 },
     /// The connection is over, or unknown.
     Reset { id: u32 },
@@ -109,7 +109,7 @@ enum State<M> {
 struct HalfOpen<M> {
     peer: u8,
     end: End<M>,
-    /// When the program learns that it is closed.
+    /// When the program learns that the connection is closed.
     until: LocalTime,
 }
 

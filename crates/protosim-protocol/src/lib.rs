@@ -184,7 +184,7 @@ pub enum Input<'a, P: Protocol> {
     Start,
     /// A message has arrived. It may be old, duplicated or out of order.
     Message {
-        /// The server that sent it.
+        /// The server that sent the message.
         from: u8,
         /// The payload, exactly as it was passed to [`Output::send`].
         message: P::Message,
@@ -200,7 +200,7 @@ pub enum Input<'a, P: Protocol> {
     Written {
         /// The token of the write.
         token: Token,
-        /// Whether the disk accepted it.
+        /// Whether the disk accepted the write or the save.
         result: Result<(), DiskError>,
     },
     /// A read is done. Bytes that were never written are zero.

@@ -21,13 +21,13 @@ use crate::{Node, Protocol, Servers, Simple, Spec, leads};
 /// The state of a client.
 #[derive(Clone, Debug)]
 struct ClientRecord<A> {
-    /// Its process in the history. A restarted client is a new process.
+    /// The client's process in the history. A restarted client is a new process.
     process: u64,
-    /// The number of its next operation.
+    /// The number of the client's next operation.
     next: u32,
     answered: u64,
     answer: Option<A>,
-    /// Whether it gave up its last request.
+    /// Whether the client gave up its last request.
     gave_up: bool,
     /// The step behind the answer that arrived last.
     step: Option<AnswerStep>,
@@ -59,7 +59,7 @@ pub struct Monitor<P: Protocol> {
     marks: [u64; MARKS.len()],
     /// How often each mark of the test was reached.
     sometimes: Vec<u64>,
-    /// A bit for each of those marks that holds now.
+    /// A bit for each mark of the test that holds now.
     holding: u64,
     leader_changes: u64,
     requests: u64,

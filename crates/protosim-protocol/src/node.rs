@@ -53,7 +53,7 @@ pub enum Packet<P: Protocol> {
         request: Request,
         /// The result that the client adds to its history.
         answer: P::Answer,
-        /// The step that sent it. It is not part of the message.
+        /// The step that sent the answer. It is not part of the message.
         step: StepKind,
     },
     /// Between servers.
@@ -83,7 +83,7 @@ impl<P: Protocol> Clone for Packet<P> {
 pub enum Event<P: Protocol> {
     /// A client requests an operation.
     Invoked {
-        /// Its number among the operations of the client.
+        /// The operation's number among the operations of the client.
         number: u32,
         /// The operation.
         drawn: Drawn<P>,
@@ -166,7 +166,7 @@ pub enum Node<P: Protocol> {
 #[derive(Debug)]
 pub struct Server<P: Protocol> {
     pub(crate) protocol: P,
-    /// Its timers, its connections, and whatever waits for a blocking write.
+    /// The server's timers, its connections, and whatever waits for a blocking write.
     shell: Box<Shell<P>>,
     servers: u8,
     leads: bool,

@@ -23,7 +23,7 @@ const EXTENSIONS: &str = "c cc cjs cpp go h hpp java js jsx kt mjs py rs scala t
 #[derive(Debug)]
 struct ChangedFile {
     path: PathBuf,
-    /// The [word](words) by which other code refers to it.
+    /// The [word](words) by which other code refers to the file.
     name: String,
     hash: u64,
 }
@@ -39,11 +39,11 @@ struct TestFile {
 /// The code that one test concerns.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Source {
-    /// A hash of its file, and of the changed files that it concerns.
+    /// A hash of the test's file, and of the changed files that it concerns.
     pub(crate) hash: Option<u64>,
     /// Whether there is such a file.
     pub(crate) is_changed: bool,
-    /// Whether its file is an executable, which changes along with any of its code.
+    /// Whether the test's file is an executable, which changes along with any of its code.
     pub(crate) is_compiled: bool,
 }
 

@@ -19,7 +19,8 @@ use protosim_harness::search::clock::Stopwatch;
 /// The limit of a test halves with each one that has reached it, down to this share.
 const HURRIED_PERCENT: u64 = 25;
 
-/// It drops to that share at once when the inventory has taken this many times the limit.
+/// The limit of a test drops to the share `HURRIED_PERCENT` at once when the inventory has taken
+/// this many times the full limit.
 const HURRIED_AFTER: u64 = 3;
 
 /// If this many parts in a row end in their first test, the cost may be that of a cold start.

@@ -20,9 +20,9 @@ pub enum Detail {
 /// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// It has opened the connection.
+    /// The end that has opened the connection.
     Client,
-    /// It has accepted it.
+    /// The end that has accepted the connection.
     Server,
 }
 
@@ -40,13 +40,14 @@ pub enum Position {
 /// The meaning of a packet within its connection.
 #[derive(Clone, Debug, Default)]
 pub struct Annotation {
-    /// The end that has sent it. `None` outside any known connection, as for the refusal of one.
+    /// The end that has sent the packet. `None` outside any known connection, as for the refusal of
+    /// one.
     pub sender: Option<Side>,
-    /// `None` if it has no data, or only retransmits some.
+    /// `None` if the packet has no data, or only retransmits some.
     pub position: Option<Position>,
-    /// The statements or replies that it completes. This needs [`Detail::Statements`].
+    /// The statements or replies that the packet completes. This needs [`Detail::Statements`].
     pub decoded: Option<Decoded>,
-    /// The request or reply that it begins. This needs [`Detail::Exchanges`].
+    /// The request or reply that the packet begins. This needs [`Detail::Exchanges`].
     pub begins: Option<Part>,
 }
 

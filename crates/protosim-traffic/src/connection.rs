@@ -20,7 +20,8 @@ pub(crate) const LINGERING_MAX: usize = 1024;
 /// The connections of a network. Clones share each connection until it changes.
 #[derive(Clone, Debug, Default)]
 pub struct Traffic {
-    /// How much it analyzes. A connection whose data has once passed undecoded stays so.
+    /// How much of the traffic is analyzed. A connection whose data has once passed undecoded stays
+    /// so.
     pub detail: Detail,
     connections: BTreeMap<ConnectionId, Arc<Connection>>,
     /// The connections that have closed or had no handshake, oldest first.
@@ -38,7 +39,7 @@ struct Connection {
     ends: [Option<u32>; 2],
     /// The direction and the time of the latest new data.
     latest: Option<(usize, Time)>,
-    /// Set while it may still carry statements.
+    /// Set while the connection may still carry statements.
     decoder: Option<Box<Decoder>>,
     pairing: Pairing,
 }

@@ -17,9 +17,10 @@ pub type Redact<'a> = dyn Fn(String) -> String + 'a;
 pub struct Exchange {
     /// The request without its values, such as `POST /orders/*/pay`. Scenarios store it.
     pub name: String,
-    /// False if it certainly changes nothing by itself, like a statement within a transaction.
+    /// False if the request certainly changes nothing by itself, like a statement within a
+    /// transaction.
     pub may_have_effect: bool,
-    /// Whether it is an HTTP request whose method may change data, such as `POST`.
+    /// Whether the request is an HTTP request whose method may change data, such as `POST`.
     pub is_http_write: bool,
     /// The name without the context that tells commits apart.
     shape: String,
@@ -32,9 +33,9 @@ pub enum Part {
     Request(Arc<Exchange>),
     /// The server's half.
     Reply {
-        /// What it answers.
+        /// What the reply answers.
         exchange: Arc<Exchange>,
-        /// Whether it has no rows, no value or no body, as after a poll of an empty queue.
+        /// Whether the reply has no rows, no value or no body, as after a poll of an empty queue.
         is_empty: bool,
     },
 }

@@ -25,7 +25,8 @@ pub enum Report {
     },
     /// The application has answered.
     Response {
-        /// The number in its [`Command::Request`], unless a test has called it.
+        /// The number in the [`Command::Request`] that is answered, unless a test has called the
+        /// application.
         call: Option<usize>,
         /// The response. It ends where the text does.
         message: String,
@@ -38,7 +39,7 @@ pub enum Report {
     },
     /// A server has done the work that follows a response, such as background tasks.
     Finished {
-        /// The number in its [`Command::Request`].
+        /// The number in the [`Command::Request`] that the work belongs to.
         call: usize,
     },
     /// SQLite is about to execute a statement. A server waits for [`Command::Resume`].
@@ -80,7 +81,7 @@ pub enum Report {
 pub struct Origin {
     /// Such as `shop/views.py:17`.
     pub location: String,
-    /// Its text, which may be empty.
+    /// The line's text, which may be empty.
     pub code: String,
     /// If no line of the project is involved: the function of a library, such as a generic view.
     pub library: Option<String>,
@@ -92,7 +93,7 @@ pub struct Origin {
 pub enum Command {
     /// Handle this request.
     Request {
-        /// Identifies it in the response.
+        /// Identifies the request in the response.
         call: usize,
         /// The request.
         message: String,

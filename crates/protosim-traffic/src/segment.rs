@@ -26,7 +26,7 @@ pub struct Segment<'a> {
 /// A socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Its port.
+    /// The socket's port.
     pub port: u16,
     /// Tells sockets with the same port apart: an initial sequence number, or an address.
     pub tag: u32,
@@ -69,7 +69,7 @@ impl<'a> Segment<'a> {
         Some(Self { from, to, control, end, data: packet.data() })
     }
 
-    /// Its connection. The datagrams between two sockets count as one.
+    /// The segment's connection. The datagrams between two sockets count as one.
     #[must_use]
     pub const fn connection(&self) -> ConnectionId {
         let ends = [self.from.bits(), self.to.bits()];

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Stream {
     /// The bytes that are in order. A parser removes those that it has consumed.
     pub(crate) unparsed: Vec<u8>,
-    /// The offset at which they end.
+    /// The offset at which the `unparsed` bytes end.
     length: u64,
     /// Segments that have overtaken others, by offset.
     early: BTreeMap<u64, Vec<u8>>,

@@ -45,7 +45,7 @@ pub(crate) struct Commands {
     /// The encoded commands, each after its size.
     bytes: Vec<u8>,
     count: usize,
-    /// Whether one of them needs the log.
+    /// Whether one of the commands needs the log.
     has_write: bool,
 }
 

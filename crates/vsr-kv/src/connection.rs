@@ -116,7 +116,7 @@ impl Ends {
 #[derive(Clone, Copy, Debug)]
 enum Handled {
     Done,
-    /// It had no effect, because the pending commands must be executed first.
+    /// The request had no effect, because the pending commands must be executed first.
     Later,
     /// The connection ends.
     Last,

@@ -44,7 +44,7 @@ pub(crate) struct Monitor {
 #[derive(Clone, Copy, Debug)]
 struct Read {
     began: Instant,
-    /// Why it has failed.
+    /// Why the read has failed.
     problem: Option<&'static str>,
 }
 

@@ -28,7 +28,7 @@ pub(crate) struct PasswordFiles {
 pub(crate) enum Role {
     /// Reads and writes all keys.
     User,
-    /// Also changes the cluster.
+    /// Reads and writes all keys, and also changes the cluster.
     Admin,
 }
 

@@ -60,13 +60,14 @@ pub trait ReplyPath: Send + Sync {
 /// How the address of another replica has answered a greeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Greeted {
-    /// It accepts the messages of this replica.
+    /// The other replica accepts the messages of this replica.
     Accepted,
-    /// It has not answered.
+    /// The other replica has not answered.
     Unreachable,
-    /// It refuses them, for example because its configuration differs.
+    /// The other replica refuses this one's messages, for example because its configuration
+    /// differs.
     Refused,
-    /// It refuses them, because it belongs to this other cluster.
+    /// The other replica refuses this one's messages, because it belongs to this other cluster.
     OtherCluster(ClusterId),
 }
 

@@ -7,19 +7,19 @@ use vsr_core::quorum::ReplicaSet;
 /// The visible state of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct State {
-    /// Its cluster. `NONE` until it has found one.
+    /// The replica's cluster. `NONE` until it has found one.
     pub cluster: ClusterId,
-    /// Whether it works normally, changes its view or recovers.
+    /// Whether the replica works normally, changes its view or recovers.
     pub status: Status,
-    /// Its latest view, which may not have started yet.
+    /// The replica's latest view, which may not have started yet.
     pub view: ViewNumber,
-    /// Whether it leads the view.
+    /// Whether the replica leads the view.
     pub is_primary: bool,
-    /// The head of its log.
+    /// The head of the replica's log.
     pub op: OpNumber,
     /// The last executed operation.
     pub commit: OpNumber,
-    /// The last operation in its durable checkpoint.
+    /// The last operation in the replica's durable checkpoint.
     pub checkpoint: OpNumber,
     /// The number of client sessions.
     pub sessions: u32,

@@ -15,9 +15,9 @@ use crate::log::{Log, View, Voter};
 /// Whether a replica votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Standing {
-    /// It has a new disk, and only follows the others.
+    /// The replica has a new disk, and only follows the others.
     Joining,
-    /// It acknowledges entries and makes promises.
+    /// The replica acknowledges entries and makes promises.
     Member,
 }
 
@@ -26,15 +26,16 @@ pub enum Standing {
 pub struct Replica {
     /// The replica and its current disk.
     pub voter: Voter,
-    /// Whether it votes.
+    /// Whether the replica votes.
     pub standing: Standing,
-    /// The view that it is in or changes to. It takes no part in earlier ones.
+    /// The view that the replica is in or changes to. It takes no part in earlier ones.
     pub view: View,
-    /// The last view whose whole log it has stored. `None` on a new disk.
+    /// The last view whose whole log the replica has stored. `None` on a new disk.
     pub log_view: Option<View>,
-    /// The entries on its disk.
+    /// The entries on the replica's disk.
     pub log: Log,
-    /// While it leads its view: all entries that it has sent. They may not be on its disk yet.
+    /// While the replica leads its view: all entries that it has sent. They may not be on its disk
+    /// yet.
     pub prepared: Option<Log>,
     /// Whether it has learned that it is no member any more.
     pub is_stopped: bool,
@@ -45,9 +46,9 @@ pub struct Replica {
 pub struct Promise {
     /// The sender.
     pub from: Voter,
-    /// Its [`Replica::log_view`].
+    /// The sender's [`Replica::log_view`].
     pub log_view: Option<View>,
-    /// Its [`Replica::log`].
+    /// The sender's [`Replica::log`].
     pub log: Log,
 }
 
@@ -79,13 +80,14 @@ impl Replica {
         Self { voter, standing, view: 0, log_view: None, log, prepared: None, is_stopped: false }
     }
 
-    /// Whether it is in normal operation. Otherwise it is in a view change.
+    /// Whether the replica is in normal operation. Otherwise it is in a view change.
     #[must_use]
     pub fn is_normal(&self) -> bool {
         self.log_view == Some(self.view)
     }
 
-    /// Whether its disk has anything that tells the messages of its cluster from those of others.
+    /// Whether the replica's disk has anything that tells the messages of its cluster from those of
+    /// others.
     pub(crate) fn knows_cluster(&self) -> bool {
         self.log_view.is_some() || self.log.length() > 0
     }

@@ -13,7 +13,7 @@ pub struct Bounds {
     pub view: View,
     /// The number of entries that primaries prepare, in all views together.
     pub entries: u8,
-    /// How many of these entries remove a replica.
+    /// How many of the `entries` remove a replica.
     pub removals: u8,
     /// The number of disks that are lost.
     pub lost_disks: u8,

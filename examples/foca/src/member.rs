@@ -63,9 +63,9 @@ pub(crate) struct Member {
     foca: Foca<Id, PostcardCodec, Stream, NoCustomBroadcast>,
     others: Vec<Id>,
     timers: Timers,
-    /// Whether the others have accepted its present name.
+    /// Whether the others have accepted the member's present name.
     is_accepted: bool,
-    /// A mistake, for a test: it announces itself only once.
+    /// A mistake, for a test: the member announces itself only once.
     pub(crate) announces_once: bool,
 }
 

@@ -24,7 +24,7 @@ pub struct Server {
     /// The decided entries, which the store has executed.
     decided: Vec<Command>,
     next_tick: LocalTime,
-    /// A mistake, for a test: it starts with an empty disk.
+    /// A mistake, for a test: the server starts with an empty disk.
     pub is_forgetful: bool,
 }
 

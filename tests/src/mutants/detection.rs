@@ -38,7 +38,7 @@ pub struct Detection {
 /// A seed that fails with the bug and passes without it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Reproduces it with the planted bug.
+    /// Reproduces the failure with the planted bug.
     pub seed: u64,
     /// The violated property.
     pub property: String,

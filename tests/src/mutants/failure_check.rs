@@ -19,7 +19,7 @@ pub struct FailureCheck {
     pub first_difference: Option<u64>,
     /// Whether the command that the failure printed fails with the same signature.
     pub is_reproduced: bool,
-    /// The record of shrinking it.
+    /// The record of shrinking the failure.
     pub shrunk: Value,
     /// Whether the shrunk scenario passes without the bug.
     pub passes_without: bool,

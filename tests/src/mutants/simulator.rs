@@ -12,9 +12,9 @@ use crate::command::isolated;
 pub struct Simulator {
     /// A build of `vsr-sim`.
     pub executable: PathBuf,
-    /// The id of the planted bug that it selects.
+    /// The id of the planted bug that the simulator selects.
     pub bug: Option<String>,
-    /// The directory in which it runs, and to which it writes failures.
+    /// The directory in which the simulator runs, and to which it writes failures.
     pub directory: PathBuf,
 }
 

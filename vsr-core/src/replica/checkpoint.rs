@@ -62,9 +62,9 @@ struct Writing {
 /// The origin of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The replica took it. Its state is the same or newer.
+    /// The replica took the checkpoint. Its state is the same or newer.
     Taken,
-    /// A peer supplied it. The state of the replica is older.
+    /// A peer supplied the checkpoint. The state of the replica is older.
     Fetched,
 }
 

@@ -33,27 +33,27 @@ pub(super) enum Selection {
 /// The log with which a new view starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SelectedLog {
-    /// The replica that supplies it.
+    /// The replica that supplies the selected log.
     pub(super) from: ReplicaIndex,
-    /// Its head.
+    /// The head of the selected log.
     pub(super) op: OpNumber,
     /// The known commit number.
     pub(super) commit: OpNumber,
-    /// Its last headers. If all headers of the promise are truncated, this is the first of those.
-    /// Its parent identifies the head, whose header can be fetched then.
+    /// The last headers of the selected log. If all headers of the promise are truncated, this is
+    /// the first of those. Its parent identifies the head, whose header can be fetched then.
     pub(super) headers: Vec<Header>,
-    /// Its root. Without a cluster, no replica has the log of any view yet.
+    /// The root of the selected log. Without a cluster, no replica has the log of any view yet.
     pub(super) root: Header,
 }
 
 /// An entry that needs nacks.
 struct EntryInfo {
-    /// The replicas that may have committed it.
+    /// The replicas that may have committed the entry.
     quorums: Quorums,
     op: OpNumber,
     /// `None` for the entry after the selected log, whose header is unknown.
     checksum: Option<Checksum>,
-    /// The view that first prepared it.
+    /// The view that first prepared the entry.
     view: ViewNumber,
 }
 

@@ -26,20 +26,20 @@ const TIMESTAMP_MOST: u64 = 1 << 63;
 #[derive(Clone, Debug)]
 pub(super) struct QueuedRequest {
     pub(super) request: Arc<Request>,
-    /// The backup that forwarded it.
+    /// The backup that forwarded the request.
     pub(super) forwarder: Option<ReplicaIndex>,
 }
 
 /// The decision about a request, by the client table and the log.
 enum Decision {
-    /// Append it to the log.
+    /// Append the request to the log.
     Prepare,
     /// The client has a reply to its last request from a backup. Decide when that request is
     /// executed here too.
     Wait,
-    /// It was executed before. Send the stored reply.
+    /// The request was executed before. Send the stored reply.
     ReplyAgain,
-    /// Its session was evicted. Send an eviction.
+    /// The request's session was evicted. Send an eviction.
     Evict,
     /// No session is free.
     Refuse,

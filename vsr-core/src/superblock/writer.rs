@@ -14,7 +14,7 @@ use crate::token::{Subject, Tokens};
 pub struct SuperblockWriter {
     /// The content of all four copies.
     durable: Superblock,
-    /// Its checksum, if it was written here.
+    /// The checksum of the durable superblock, if it was written here.
     durable_checksum: Option<Checksum>,
     /// The version that is being written, and its progress.
     writing: Option<Writing>,

@@ -224,11 +224,11 @@ pub(super) struct SlotWrite {
 pub(super) struct StepEnded<'a> {
     pub(super) replica: ReplicaIndex,
     pub(super) now: Time,
-    /// What the clocks of its machine show, in nanoseconds.
+    /// What the clocks of the replica's machine show, in nanoseconds.
     pub(super) wall: u64,
     pub(super) monotonic: u64,
-    /// The time that its service got for a read in this step.
+    /// The time that the replica's service got for a read in this step.
     pub(super) read: Option<ReadTime>,
-    /// The entries that it has prepared in this step.
+    /// The entries that the replica has prepared in this step.
     pub(super) prepared: &'a [Header],
 }

@@ -43,16 +43,16 @@ const SLACK_NS: i128 = 1_000_000;
 /// The clocks of a machine. An offset is a time minus the simulated time, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 struct Machine {
-    /// The least and the greatest offset of its wall clock.
+    /// The least and the greatest offset of the machine's wall clock.
     wall: Option<(i128, i128)>,
-    /// The offset of its monotonic clock, and the sum of all its changes.
+    /// The offset of the machine's monotonic clock, and the sum of all its changes.
     monotonic: i128,
     drift: i128,
     booted_at: Time,
     /// When this process last heard each replica, and the longest delay of a message to it.
     heard: [Option<Time>; 7],
     delay_ns: u64,
-    /// When any message last reached it, even one that it may have ignored.
+    /// When any message last reached the machine, even one that it may have ignored.
     last_message: Time,
 }
 

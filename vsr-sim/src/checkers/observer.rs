@@ -33,7 +33,7 @@ use protosim_engine::engine::time::{Span, Time};
 pub struct DiskBytes<'a> {
     /// The owner of the disk.
     pub replica: ReplicaIndex,
-    /// The zone of its disk.
+    /// The zone of the replica's disk.
     pub zone: Zone,
     /// The offset of the first byte in the zone.
     pub offset: u64,
@@ -313,7 +313,7 @@ impl<S: StateMachine> Checkers<S> {
         known.normal_view == Some(known.disk.superblock().view) && known.disk.prefix() > op
     }
 
-    /// These replicas do not trust their disks from their next start on.
+    /// Notes that `replicas` do not trust their disks from their next start on.
     pub const fn distrust(&mut self, replicas: ReplicaSet) {
         self.facts.distrusted = replicas;
     }

@@ -26,12 +26,12 @@ pub(super) struct RemovalConfirmed {
 #[derive(Debug, Default)]
 struct Primary {
     view: ViewNumber,
-    /// The last entry that it has sent.
+    /// The last entry that the primary has sent.
     head: OpNumber,
-    /// Its newest heartbeat.
+    /// The primary's newest heartbeat.
     heartbeat: Instant,
-    /// Its newest heartbeat when it last prepared a request. An accepted removal lets all requests
-    /// wait, so it was accepted after that.
+    /// The primary's newest heartbeat when it last prepared a request. An accepted removal lets all
+    /// requests wait, so it was accepted after that.
     heartbeat_at_request: Instant,
     /// The newest heartbeat that each replica has replied to.
     replied: [Option<Instant>; REPLICA_COUNT_MAX as usize],

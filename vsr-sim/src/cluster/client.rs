@@ -61,7 +61,7 @@ pub struct ClientNode {
     client: Client,
     effects: ClientEffects,
     forger: Forger,
-    /// The first promise of its interface that it has broken.
+    /// The first promise of the client's interface that it has broken.
     pub(super) breach: Option<Breach>,
     service: AnyService,
     script: Box<dyn Script>,

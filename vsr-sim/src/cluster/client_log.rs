@@ -19,9 +19,10 @@ use protosim_engine::model::process_of;
 /// The state of one client node.
 #[derive(Clone, Debug, Default)]
 struct ClientState {
-    /// The number of its process in the history. It changes with each crash and each lost session.
+    /// The number of the client's process in the history. It changes with each crash and each lost
+    /// session.
     process: u64,
-    /// The number of its next operation in the script.
+    /// The number of the client's next operation in the script.
     next_operation: u32,
     /// The last operation in the history.
     invocation: usize,
@@ -33,7 +34,7 @@ struct ClientState {
     request: Option<(ClientId, RequestNumber)>,
     /// Whether that request was a read without the log.
     is_direct: bool,
-    /// How many results it has received.
+    /// How many results the client has received.
     results: u64,
     last_result: Option<Arc<[u8]>>,
 }
@@ -42,7 +43,7 @@ struct ClientState {
 #[derive(Clone, Copy, Debug)]
 struct ReadAnswer {
     request: (ClientId, RequestNumber),
-    /// The last operation that it saw.
+    /// The last operation that the read saw.
     after: OpNumber,
     result: Checksum,
 }

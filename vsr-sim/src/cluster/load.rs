@@ -39,7 +39,7 @@ pub enum LastingFailure {
     SlowDisk {
         /// The owner of the disk.
         node: Role,
-        /// Its latency in percent of the usual one.
+        /// The disk's latency in percent of the usual one.
         percent: u32,
     },
     /// A disk completes no write.

@@ -45,9 +45,9 @@ const WIRE_SAMPLE: u64 = 64;
 /// Why a primary leads no longer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Departure {
-    /// It was told that it will stop, and hands over its view.
+    /// The primary was told that it will stop, and hands over its view.
     Handover,
-    /// It has crashed.
+    /// The primary has crashed.
     Crash,
 }
 
@@ -70,7 +70,7 @@ pub struct Monitor {
     foreign: Option<NodeIndex>,
     /// The node whose step is under way.
     stepping: Option<NodeIndex>,
-    /// The first operation that it has prepared in that step.
+    /// The first operation that the `stepping` node has prepared in its current step.
     prepared: Option<OpNumber>,
     /// A read that has just failed or returned bytes from another offset. The process receives it
     /// next.

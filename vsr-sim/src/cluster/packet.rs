@@ -30,11 +30,11 @@ macro_rules! kinds {
 /// The processes that send packets of a kind.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Sender {
-    /// A replica in normal status sends it to another replica.
+    /// A replica in normal status sends the packet to another replica.
     Normal,
-    /// A replica in any status sends it to another replica.
+    /// A replica in any status sends the packet to another replica.
     Replica,
-    /// A replica sends it to a client.
+    /// A replica sends the packet to a client.
     ToClient,
     Client,
 }

@@ -32,7 +32,7 @@ pub struct ReplicaNode {
     effects: Effects,
     forger: Forger,
     rules: Box<StepRules>,
-    /// The first promise of its interface that it has broken.
+    /// The first promise of the replica's interface that it has broken.
     pub(super) breach: Option<Breach>,
     clocks: (u64, u64),
     /// The replicas that an operator removes, and the time of the next request.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct WrongState {
     /// The index of the replica whose state goes wrong.
     pub replica: u8,
-    /// The value changes after its first process has applied this many operations.
+    /// The value changes after the replica's first process has applied this many operations.
     #[schemars(range(min = 1))]
     pub after: u32,
 }

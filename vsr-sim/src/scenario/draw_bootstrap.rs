@@ -10,7 +10,7 @@ use super::draw_small::Share;
 use super::{Action, Scenario};
 use crate::cluster::budget::Budget;
 
-/// The share of these runs among those with faults.
+/// The share of bootstrap runs among those with faults.
 const BOOTSTRAP: Share = Share { usual_ppm: 200_000, small_ppm: 330_000 };
 
 /// The share of restored clusters among the other runs whose disks lose nothing.

@@ -5,10 +5,10 @@ use super::Scenario;
 use super::draw_small::Share;
 use crate::cluster::budget::Budget;
 
-/// The share of these runs among those whose disks lose nothing.
+/// The share of runs with a foreign cluster among those whose disks lose nothing.
 const FOREIGN: Share = Share { usual_ppm: 50_000, small_ppm: 250_000 };
 
-/// The share of their clients that remember a wrong cluster, or none.
+/// The share of clients that remember a wrong cluster, or none, in runs with a foreign cluster.
 const STRANGERS_PPM: u32 = 700_000;
 
 /// Changes a drawn run, if the seed has such a run.

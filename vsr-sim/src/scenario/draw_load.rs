@@ -6,7 +6,8 @@ use protosim_engine::engine::Stream;
 /// The share of runs in which clients continue after the faults, in parts per million.
 const LOAD_PPM: u32 = 120_000;
 
-/// The share of these runs with a lasting failure, in parts per million.
+/// Of the runs in which clients continue after the faults, the share with a lasting failure, in
+/// parts per million.
 const FAILURE_PPM: u32 = 800_000;
 
 /// The maximum number of replies that each client waits for.

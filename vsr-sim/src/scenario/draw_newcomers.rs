@@ -9,7 +9,8 @@ use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, Worl
 use super::{Action, Cluster};
 use crate::cluster::workload::Workload;
 
-/// The share of these runs among those with a small table of sessions, in parts per million.
+/// The share of runs with newcomers among those with a small table of sessions, in parts per
+/// million.
 const NEWCOMERS_PPM: u32 = 500_000;
 
 /// Changes a drawn run, if the seed has such a run. Returns its additional steps.

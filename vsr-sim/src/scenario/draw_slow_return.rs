@@ -9,22 +9,23 @@ use crate::cluster::workload::{Mix, Workload};
 use protosim_engine::engine::{LinkRates, RateChange, Span, Stream};
 use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 
-/// The share of these runs, in parts per million.
+/// The share of runs with a slow return, in parts per million.
 const SLOW_RETURN_PPM: u32 = 15_000;
 
-/// The share of them that keep the other faults of the seed, in parts per million.
+/// Of the runs with a slow return, the share that keep the other faults of the seed, in parts per
+/// million.
 const FAULTY_PPM: u32 = 300_000;
 
-/// The share of them in which the source has little room for the log that it keeps, in parts per
-/// million.
+/// Of the runs with a slow return, the share in which the source has little room for the log that
+/// it keeps, in parts per million.
 const TIGHT_PPM: u32 = 250_000;
 
 /// The share of the others in which the state outgrows the limit for checkpoints, in parts per
 /// million. The replica is cut off, so it misses the restart that raises the limit.
 const OUTGROWN_PPM: u32 = 200_000;
 
-/// The share of them in which all replicas pause for so long that the source gives up that log, in
-/// parts per million.
+/// Of the runs with a slow return, the share in which all replicas pause for so long that the
+/// source gives up the log that it keeps, in parts per million.
 const PAUSED_PPM: u32 = 150_000;
 const PAUSE: Span = Span::from_ms(33_000);
 

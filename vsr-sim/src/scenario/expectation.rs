@@ -88,7 +88,7 @@ impl fmt::Display for StatusName {
 }
 
 impl Expectation {
-    /// Whether it has facts that only replicas have.
+    /// Whether the expectation has facts that only replicas have.
     #[must_use]
     pub const fn is_about_replicas(&self) -> bool {
         self.status.is_some()
@@ -98,7 +98,7 @@ impl Expectation {
             || self.commit.is_some()
     }
 
-    /// Whether it has facts that only clients have.
+    /// Whether the expectation has facts that only clients have.
     #[must_use]
     pub const fn is_about_clients(&self) -> bool {
         self.answered.is_some() || self.answer.is_some()

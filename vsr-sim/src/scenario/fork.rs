@@ -32,10 +32,10 @@ pub struct Fork {
     pub before: Branch,
     /// What the others do after their disks were restored.
     pub after: Branch,
-    /// Whether the keeper restarts before it meets them again.
+    /// Whether the keeper restarts before it meets the other replicas again.
     #[serde(default)]
     pub restarts: bool,
-    /// When it meets them.
+    /// When the keeper meets the other replicas.
     #[serde(default)]
     pub meeting: Meeting,
 }
@@ -44,16 +44,17 @@ pub struct Fork {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Meeting {
-    /// They have gone on, and are idle.
+    /// The other replicas have gone on, and are idle.
     #[default]
     Idle,
-    /// They have gone on, and serve a request.
+    /// The other replicas have gone on, and serve a request.
     Busy,
-    /// They have started, and have no new entry yet. `after` and `restarts` do not apply.
+    /// The other replicas have started, and have no new entry yet. `after` and `restarts` do not
+    /// apply.
     Early,
 }
 
-/// The share of these runs among those whose disks lose nothing, in parts per million.
+/// The share of runs with a fork among those whose disks lose nothing, in parts per million.
 const FORK_PPM: u32 = 120_000;
 
 /// Changes a drawn run, if the seed has such a run.

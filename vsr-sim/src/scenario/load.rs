@@ -39,7 +39,7 @@ enum Failure {
     /// No node has the affected role yet.
     Pending(Fault),
     Active(Fault, FaultId),
-    /// There is none, or it had no effect.
+    /// There is no lasting failure, or it had no effect.
     None,
 }
 
@@ -60,7 +60,7 @@ struct Progress {
     bounds: Bounds,
     began: Time,
     replies: Vec<Replies>,
-    /// The number of executed operations when it began.
+    /// The number of executed operations when the failure began.
     executed: u64,
     /// The replicas that have executed as many.
     caught_up: NodeSet,

@@ -18,7 +18,7 @@ use crate::cluster::node::node_of;
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::{AnyService, Machine};
 
-/// The share of these runs at each moment, in parts per million.
+/// The share of runs with a salvage at each moment, in parts per million.
 const SALVAGED_PPM: u32 = 50_000;
 
 /// Reads the disk of a replica.

@@ -23,12 +23,13 @@ pub struct WrongDisk {
     pub is_found: bool,
     /// What the cluster does before the wrong disk starts.
     pub before: Branch,
-    /// Whether the others restart when it starts, so that it meets them in a view change.
+    /// Whether the others restart when the replica with the wrong disk starts, so that it meets
+    /// them in a view change.
     #[serde(default)]
     pub others_restart: bool,
 }
 
-/// The share of these runs among those that could have forked, in parts per million.
+/// The share of runs with a wrong disk among those that could have forked, in parts per million.
 const WRONG_DISK_PPM: u32 = 80_000;
 
 /// Changes a drawn run, if the seed has such a run.

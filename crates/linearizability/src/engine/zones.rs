@@ -82,7 +82,7 @@ struct Clusters {
 /// A maximal chain of clusters.
 #[derive(Debug, Clone, Copy)]
 struct Block {
-    /// Its first cluster.
+    /// The block's first cluster.
     first: u32,
     /// The earliest return and its operation.
     returned: (i64, u32),

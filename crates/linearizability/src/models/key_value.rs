@@ -73,7 +73,7 @@ pub enum KeyValueOutput {
 /// What the model remembers of one key between operations.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum KeyValueState {
-    /// It is absent since the delete with this version. `None` if the version is unknown.
+    /// The key is absent since the delete with this version. `None` if the version is unknown.
     Absent(Option<u64>),
     /// A value that occurs in the history.
     Value(Symbol),

@@ -13,9 +13,9 @@ const NAMED: usize = 12;
 struct Element {
     /// The call of its first add.
     added: i64,
-    /// Since this time, every read must have it.
+    /// Since this time, every read must have the element.
     known: i64,
-    /// The number of reads that began later and have it, and the last of them.
+    /// The number of reads that began later and have the element, and the last of them.
     found: usize,
     last: usize,
     is_twice: bool,

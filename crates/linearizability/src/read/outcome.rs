@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Ok,
-    /// It had no effect.
+    /// The operation had no effect.
     Fail,
     /// The result is unknown.
     Info,
@@ -27,14 +27,14 @@ enum Role {
     Type,
     /// A word that is an outcome.
     Status,
-    /// Whether it took effect.
+    /// The field says whether the operation took effect.
     Committed,
-    /// Whether it went well. If not, it may have failed or timed out.
+    /// The field says whether the operation went well. If not, it may have failed or timed out.
     Success,
-    /// Whether it has this outcome.
+    /// The field says whether the operation has this outcome.
     Flag(Kind),
     Error,
-    /// It has a part of such a name.
+    /// The field's name contains a word that suggests an outcome, such as `commit` or `fail`.
     Suspect,
 }
 
@@ -44,7 +44,7 @@ enum Word {
     Is(Kind),
     /// The operation ended, but this does not say how.
     Return,
-    /// It went wrong, but this does not say whether it had an effect.
+    /// The operation went wrong, but this does not say whether it had an effect.
     Error,
     Other,
 }
@@ -126,8 +126,8 @@ pub(super) struct Outcomes<'a> {
 struct Said {
     kind: Option<Kind>,
     has_returned: bool,
-    /// Fields that say that it went wrong, those that may, and an error. Each is a name and a
-    /// value.
+    /// Fields that say that the operation went wrong, those that may, and an error. Each is a name
+    /// and a value.
     wrong: Option<(Scalar, Node)>,
     unknown: Option<(Scalar, Node)>,
     error: Option<(Scalar, Node)>,

@@ -18,7 +18,7 @@ pub(super) enum Format {
 pub(super) struct Root {
     pub(super) line: u64,
     pub(super) node: Node,
-    /// The number of its file.
+    /// The number of the value's file.
     pub(super) file: usize,
 }
 

@@ -21,7 +21,7 @@ enum EventKind {
     TakesEffect,
     Returned,
     Abandoned,
-    /// It cannot take effect any more.
+    /// The operation cannot take effect any more.
     Over,
 }
 

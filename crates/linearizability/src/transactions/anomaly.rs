@@ -9,10 +9,10 @@ use crate::hash::Map;
 /// Why a history violates a level: a wrong read, or transactions that have no order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Anomaly {
-    /// The level in whose check it was found.
+    /// The level in whose check the anomaly was found.
     level: Level,
     pub(super) cause: Cause,
-    /// The steps that it quotes, and the transactions that it names.
+    /// The steps that the anomaly quotes, and the transactions that it names.
     pub(super) steps: Vec<u32>,
     transactions: Vec<u32>,
 }

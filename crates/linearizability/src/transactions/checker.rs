@@ -25,11 +25,11 @@ const CANDIDATES_MAX: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
 pub enum Verdict {
-    /// It does.
+    /// The history satisfies the level.
     Holds,
-    /// It does not, because of this anomaly.
+    /// The history does not satisfy the level, because of this anomaly.
     Violated(Box<Anomaly>),
-    /// It is not known, for this reason. This is not a pass.
+    /// Whether the history satisfies the level is not known, for this reason. This is not a pass.
     Unknown(String),
 }
 

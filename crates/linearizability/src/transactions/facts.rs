@@ -19,7 +19,8 @@ pub(super) struct Read {
     pub(super) key: u32,
     /// The writer of the value or of the last element, [`NONE`], or [`SEVERAL`].
     pub(super) writer: u32,
-    /// How much of [`Versions::ordered`] it saw. For [`SEVERAL`], the number of its candidates.
+    /// How much of [`Versions::ordered`] the read saw. For [`SEVERAL`], the number of its
+    /// candidates.
     pub(super) extent: u32,
 }
 
@@ -33,7 +34,7 @@ pub(super) struct Versions {
     pub(super) ordered: Vec<u32>,
     /// The transactions with other writes, sorted. They follow all ordered ones, in an open order.
     pub(super) open: Vec<u32>,
-    /// The indices of its reads, sorted by writer.
+    /// The indices of the key's reads, sorted by writer.
     pub(super) reads: Vec<u32>,
 }
 
@@ -117,7 +118,8 @@ impl Facts {
 /// The neighbours of a step. Each one is a step, or [`NONE`].
 #[derive(Debug, Clone, Copy)]
 struct Links {
-    /// The last write of its transaction to its key before it, and the next one after a write.
+    /// The last earlier write of the step's transaction to the step's key, and the next one after a
+    /// write.
     before: u32,
     after: u32,
     /// An earlier write of the same value to the key.
@@ -136,9 +138,10 @@ impl Default for Links {
 /// The appends of a list, up to its first wrong element.
 #[derive(Debug, Default)]
 struct Appends {
-    /// The steps of those that count.
+    /// The steps of the appends that count.
     steps: Vec<u32>,
-    /// How many of them each prefix has, from the empty one on. Longer prefixes are wrong.
+    /// How many of the `steps` each prefix of the list has, from the empty one on. Longer prefixes
+    /// are wrong.
     counts: Vec<u32>,
     wrong: Option<Wrong>,
 }

@@ -18,7 +18,7 @@ pub(super) enum Kind {
     WriteRead,
     /// The second one overwrites what the first one read.
     ReadWrite(Ground),
-    /// They belong to one process.
+    /// Both transactions belong to one process.
     Session,
     /// The first one returned before the second one was called.
     RealTime,
@@ -27,15 +27,15 @@ pub(super) enum Kind {
 /// How the order of two versions is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ground {
-    /// A list shows it, or the first one is the initial version.
+    /// A list shows the order of the two versions, or the first one is the initial version.
     Shown,
     /// The writer of the second one read the first one.
     Update,
-    /// The store reported it.
+    /// The store reported the order of the two versions.
     Versions,
     /// A reader of the second one had seen the writer of the first one.
     Seen,
-    /// It is assumed.
+    /// The order of the two versions is assumed.
     Case,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) kind: Kind,
-    /// The index of the read that it follows from. If it has none, the key or [`NONE`].
+    /// The index of the read that the edge follows from. If it has none, the key or [`NONE`].
     pub(super) about: u32,
 }
 

@@ -26,9 +26,9 @@ impl Access {
 /// The end of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// It committed, and the client learned this at this time.
+    /// The transaction committed, and the client learned this at this time.
     Committed(i64),
-    /// It had no effect.
+    /// The transaction had no effect.
     Aborted,
     /// The client does not know. Reads of such a transaction are ignored.
     Unknown,
@@ -67,7 +67,7 @@ pub enum TransactionError {
     MixedKey {
         /// The transaction.
         id: u64,
-        /// Its number in the history.
+        /// The key's number in the history.
         key: u64,
     },
     /// The history is too long.
@@ -86,11 +86,11 @@ pub(super) struct Recorded {
     pub(super) id: u64,
     pub(super) process: u64,
     pub(super) call: i64,
-    /// `i64::MAX` unless it committed.
+    /// `i64::MAX` unless the transaction committed.
     pub(super) returned: i64,
     pub(super) status: Status,
     pub(super) version: Option<i64>,
-    /// The end of its steps. They begin at the end of its predecessor.
+    /// The end of the transaction's steps. They begin at the end of its predecessor.
     end: u32,
 }
 

@@ -79,9 +79,9 @@ pub(super) enum Basis {
     /// This read has the first one. It is a list that does not have the second one before, or the
     /// writer of the second one made it.
     Read(u32),
-    /// The store reported their versions.
+    /// The store reported the versions of the two writes.
     Versions,
-    /// It is one of the cases.
+    /// The order of the two writes is one of the cases.
     Case,
 }
 

@@ -39,7 +39,7 @@ struct Variable {
     /// The literal that is true.
     value: Option<Literal>,
     level: usize,
-    /// The clause that forced it, or [`NONE`] for a decision.
+    /// The clause that forced the variable's value, or [`NONE`] for a decision.
     reason: u32,
     is_marked: bool,
 }
@@ -47,7 +47,8 @@ struct Variable {
 #[derive(Debug, Clone)]
 struct Clause<T> {
     literals: Vec<Literal>,
-    /// What the caller added it for. Other clauses forbid a cycle, or follow from their parents.
+    /// What the caller added the clause for. Other clauses forbid a cycle, or follow from their
+    /// parents.
     rule: Option<T>,
     parents: Vec<u32>,
 }

@@ -34,7 +34,7 @@ impl Names for () {}
 /// The number of elements at the end of a list that texts show.
 const ELEMENTS_SHOWN: usize = 6;
 
-/// Of a transaction with more accesses than this, an explanation shows those that matter.
+/// If a transaction has more accesses than this, an explanation shows those that matter.
 const ACCESSES_SHOWN: usize = 8;
 
 impl History {

@@ -24,7 +24,7 @@ pub(super) struct Missed {
 #[derive(Debug, Clone, Copy, Default)]
 struct Place {
     process: u32,
-    /// Its number in its process, starting at 1. Zero if it has no place.
+    /// The transaction's number in its process, starting at 1. Zero if it has no place.
     number: u32,
 }
 
@@ -206,7 +206,7 @@ impl Writes {
         Self { starts, writers: writers.collect() }
     }
 
-    /// Of each process, the last writer of a key that a clock has seen.
+    /// The last writer of `key` that `clock` has seen in each process.
     fn seen(&self, key: u32, clock: &[u32]) -> impl Iterator<Item = (Place, u32)> {
         let mut rest = &self.writers[self.starts[key as usize]..self.starts[key as usize + 1]];
         let processes = std::iter::from_fn(move || {

@@ -15,7 +15,7 @@ const NO_FINAL_READ: &str = "there is no final read, so nothing shows whether it
 #[derive(Debug)]
 pub(crate) struct Converging<A, R> {
     pub(crate) adds: Vec<(Span, A)>,
-    /// Each one says whether it is final.
+    /// The reads, each of which says whether it is final.
     pub(crate) reads: Vec<(Span, R, bool)>,
 }
 
@@ -36,9 +36,9 @@ impl<A, R> Converging<A, R> {
 struct Element {
     /// The first add that may have taken effect, or one that failed.
     add: Option<Span>,
-    /// The add or read that first showed that it is in the set.
+    /// The add or read that first showed that the element is in the set.
     known: Option<(Span, &'static str)>,
-    /// The last read that has it, counting from 1.
+    /// The last read that has the element, counting from 1.
     read: usize,
     is_reported: bool,
 }

@@ -11,7 +11,7 @@ use std::collections::btree_map::Entry;
 
 #[derive(Debug, Default)]
 pub(crate) struct Log {
-    /// Each one with its offset, if the client learned it.
+    /// The sends, each with its offset, if the client learned it.
     pub(crate) sends: Vec<(Span, Text, Option<i64>)>,
     /// In the order of each process.
     pub(crate) polls: Vec<Poll>,

@@ -56,7 +56,7 @@ pub(super) struct Suite {
     pub(super) command: Option<String>,
     pub(super) setup: Vec<String>,
     pub(super) environment: Variables,
-    /// Whether it fails with the plugin that `targeted` loads.
+    /// Whether the suite fails with the plugin that `targeted` loads.
     pub(super) rejects_plugin: bool,
 }
 

@@ -17,7 +17,7 @@ use protosim_harness::search::artefacts;
 use super::draft::Draft;
 use super::script::{mentions_compose, package_script};
 
-/// These mark a service or a Compose file as that of the tests.
+/// The words that mark a service or a Compose file as that of the tests.
 const TEST_WORDS: [&str; 8] =
     ["test", "tests", "sut", "e2e", "integration", "acceptance", "functional", "runner"];
 
@@ -213,8 +213,8 @@ pub(super) fn suite(draft: &mut Draft) -> Result<()> {
     Ok(())
 }
 
-/// Whether its command is like `pytest` or `npm run test:e2e`. In `rails server -e test`, that word
-/// is only the value of an option.
+/// Whether the service's command is like `pytest` or `npm run test:e2e`. In `rails server -e test`,
+/// that word is only the value of an option.
 fn runs_tests(service: &Service) -> bool {
     let words = service.entrypoint.iter().chain(&service.command).flatten();
     let words = words.take_while(|word| !word.starts_with('-') || *word == "-m");
@@ -244,7 +244,8 @@ fn nested_pytest(directory: &Path) -> Option<String> {
     files_below(directory, 3).iter().any(is_test).then(|| PYTEST.to_owned())
 }
 
-/// Also checks that the services can be simulated.
+/// Sets `draft.trusted` to the servers that run a known dependency's image. Also checks that the
+/// services can be simulated.
 pub(super) fn trusted(draft: &mut Draft) -> Result<()> {
     let project = Project::load(&draft.options())?;
     let directory = fs::canonicalize(".")?;

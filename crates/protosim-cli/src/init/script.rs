@@ -23,7 +23,7 @@ const UNKNOWN: &str = "$(...)";
 const BLOCK_STARTS: [&str; 6] = ["if", "for", "while", "until", "case", "{"];
 const BLOCK_ENDS: [&str; 4] = ["fi", "done", "esac", "}"];
 
-/// These only run the rest of their line.
+/// The commands that only run the rest of their line.
 const PREFIXES: [&str; 5] = ["cross-env", "env", "exec", "sudo", "time"];
 
 #[derive(Clone, Debug, Default)]
@@ -32,7 +32,7 @@ pub(super) struct Command {
     pub(super) words: Vec<String>,
     /// The command as the user wrote it, including the variable assignments before it.
     pub(super) text: String,
-    /// The variables that the script sets for it.
+    /// The variables that the script sets for the command.
     pub(super) environment: Variables,
     /// Empty for the current directory.
     pub(super) directory: PathBuf,

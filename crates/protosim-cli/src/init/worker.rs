@@ -45,7 +45,8 @@ pub(super) struct Worker {
     /// The entries of the key `services`.
     services: Vec<String>,
     environment: BTreeMap<String, String>,
-    /// The names of its other variables. Their values may be secrets, so the file does not get them.
+    /// The names of the worker's other variables. Their values may be secrets, so the file does not
+    /// get them.
     omitted: Vec<String>,
 }
 

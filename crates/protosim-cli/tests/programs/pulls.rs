@@ -4,7 +4,8 @@
 
 use crate::support::{CALM, Output, Project, exit};
 
-/// It logs its calls. The files in `target` are its state, and the first pull fails if `busy` exists.
+/// A script that stands in for Docker, and logs its calls. The files in `target` are its state, and
+/// the first pull fails if `busy` exists.
 const DOCKER: &str = r#"#!/bin/sh
 PATH=/usr/bin:/bin
 cd target; echo "$@" >>calls

@@ -4,7 +4,8 @@
 
 use crate::support::{CALM, Project, exit};
 
-/// Its argument selects a mistake. One thread still runs when the leak checker starts.
+/// A C program whose argument selects a mistake. One thread still runs when the leak checker
+/// starts.
 const PROGRAM: &str = r"#include <pthread.h>
     #include <stdlib.h>
     #include <unistd.h>

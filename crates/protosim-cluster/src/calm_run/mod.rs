@@ -23,7 +23,7 @@ use crate::round_trips::RoundTrips;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CalmRun {
-    /// It is unknown for a drawn load, whose run stops before the verification.
+    /// The run's verdict. It is unknown for a drawn load, whose run stops before the verification.
     #[serde(skip)]
     pub verdict: Verdict,
     /// The findings after that of the verdict.
@@ -33,7 +33,7 @@ pub struct CalmRun {
     pub length: Span,
     /// The distinct requests between the machines, if they are an application.
     pub round_trips: RoundTrips,
-    /// The tests of its suite, if it has one.
+    /// The tests of the cluster's suite, if it has one.
     pub tests: Tests,
     /// Who has sent what.
     pub packets: PacketLog,
@@ -78,11 +78,11 @@ pub struct Tests {
 /// A test that has used the network.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Contact {
-    /// Its name.
+    /// The test's name.
     pub test: String,
-    /// When it began to send.
+    /// When the test began to send.
     pub first_packet: Time,
-    /// All to which it has sent.
+    /// All addresses to which the test has sent.
     pub addresses: BTreeSet<Ipv4Addr>,
 }
 
@@ -99,13 +99,13 @@ pub struct Reach {
 /// One packet of [traffic](is_traffic).
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Sent {
-    /// When it has left.
+    /// When the packet has left.
     pub at: Time,
     /// The sender.
     pub from: NodeIndex,
     /// The receiver.
     pub to: NodeIndex,
-    /// Whether a trigger on `Data` counts it.
+    /// Whether a trigger on `Data` counts the packet.
     pub is_data: bool,
 }
 

@@ -14,7 +14,7 @@ pub struct ServerLog {
     counts: Vec<Counts>,
     /// The first of each kind on each machine, in order.
     pub changes: Vec<FileChange>,
-    /// In the order in which they appear.
+    /// The processes, in the order in which they appear.
     pub processes: Vec<Process>,
     /// How many jobs have run through the module `protosim_job`, where faults can strike them.
     pub jobs_started: u64,
@@ -34,9 +34,9 @@ pub struct FileChange {
     pub node: NodeIndex,
     /// The text of the first.
     pub text: String,
-    /// Its number among the crash points of the machine, from 1.
+    /// The number that the first of these crash points has among all those of the machine, from 1.
     pub nth: u64,
-    /// Its number among the renames, if it is one.
+    /// The number that the first of these crash points has among the renames, if it is a rename.
     pub nth_rename: Option<u64>,
 }
 
@@ -45,9 +45,9 @@ pub struct FileChange {
 pub struct Process {
     /// The machine.
     pub node: NodeIndex,
-    /// Its rank by age, from 1.
+    /// The process's rank by age, from 1.
     pub nth: u32,
-    /// How many packets with data the machine had sent before it appeared.
+    /// How many packets with data the machine had sent before the process appeared.
     pub packets_before: u64,
 }
 

@@ -17,23 +17,23 @@ use protosim_kernel::{Signal, Source};
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
 pub struct Container {
-    /// Its service, from which a real container can be made.
+    /// The container's service, from which a real container can be made.
     pub service: Service,
-    /// The identity and the settings of its image.
+    /// The identity and the settings of the container's image.
     pub unpacked: Arc<Image>,
     /// The root directory of the unpacked image.
     pub image: Source,
     /// Whether programs can write only to volumes.
     pub is_read_only: bool,
-    /// Its name in the engine, such as `shop-web-1`.
+    /// The container's name in the engine, such as `shop-web-1`.
     pub name: String,
     /// The name that `uname` returns. The default is the container's ID.
     pub hostname: Option<String>,
     /// Further entries of `/etc/hosts`.
     pub hosts: Vec<(String, Ipv4Addr)>,
-    /// How it looks up names.
+    /// How the container looks up names.
     pub resolver: Resolver,
-    /// Its Compose networks, internal ones last. Without any, it has a fixed address.
+    /// The container's Compose networks, internal ones last. Without any, it has a fixed address.
     pub endpoints: Vec<Endpoint>,
     /// The sysctls `tcp_keepalive_time`, `_intvl` and `_probes`.
     pub tcp_keepalive: [Option<u32>; 3],
@@ -41,7 +41,7 @@ pub struct Container {
     pub ports: BTreeSet<Port>,
     /// The dependencies that only have to start, as with Compose's `service_started`.
     pub after_start: NodeSet,
-    /// Whether it is ready only when it has exited with 0.
+    /// Whether the container is ready only when it has exited with 0.
     pub is_one_shot: bool,
     /// The restart policy.
     pub restart: Restart,
@@ -53,11 +53,11 @@ pub struct Container {
     pub has_init: bool,
     /// Whether standard input stays open, as with `stdin_open`.
     pub keeps_input: bool,
-    /// Whether its command runs on a terminal.
+    /// Whether the container's command runs on a terminal.
     pub has_tty: bool,
-    /// Whether Python would buffer its output in Docker. Here it does not.
+    /// Whether Python would buffer its own output in Docker. Here it does not.
     pub unbuffers_python: bool,
-    /// The keys of its service that are not simulated.
+    /// The keys of the container's service that are not simulated.
     pub unenforced: Vec<String>,
 }
 

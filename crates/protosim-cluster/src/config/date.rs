@@ -18,7 +18,7 @@ const DAYS: std::ops::RangeInclusive<u64> = 10_957..=47_481;
 /// What TLS libraries say about a certificate from the future.
 const NOT_YET_VALID: [&str; 4] = ["not yet valid", "not valid yet", "NotYetValid", "NotValidYet"];
 
-/// What they say about one from the past.
+/// What TLS libraries say about a certificate from the past.
 const EXPIRED: [&str; 4] =
     ["certificate has expired", "certificate expired", "CertificateExpired", "CERT_HAS_EXPIRED"];
 
@@ -64,7 +64,8 @@ impl Date {
         self.calendar().day()
     }
 
-    /// Whether it is the first Sunday from this day on, as rules for daylight saving time put it.
+    /// Whether this date is the first Sunday from the given day on, as rules for daylight saving
+    /// time put it.
     pub fn is_first_sunday_from(self, month: u8, day: u8) -> bool {
         let is_in_week = self.month() == month && (day..day + 7).contains(&self.day());
         is_in_week && self.calendar().weekday() == Weekday::Sunday

@@ -76,7 +76,7 @@ impl FaultKind {
         Self::Job,
     ];
 
-    /// Its name in configuration files and on the command line.
+    /// The kind's name in configuration files and on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
@@ -99,14 +99,14 @@ impl FaultKind {
         }
     }
 
-    /// Whether it strikes the links between machines, and not a machine.
+    /// Whether this kind of fault strikes the links between machines, and not a machine.
     #[must_use]
     pub const fn is_network(self) -> bool {
         matches!(self, Self::Partition | Self::Packets)
     }
 
-    /// Its doc comment, taken from the JSON Schema, so that `--help` and editors show the same
-    /// text.
+    /// The kind's doc comment, taken from the JSON Schema, so that `--help` and editors show the
+    /// same text.
     pub fn description(self) -> Option<String> {
         let schema = Self::json_schema(&mut schemars::SchemaGenerator::default());
         let variants = schema.get("oneOf")?.as_array()?;

@@ -27,7 +27,7 @@ pub enum HealthProperty {
 }
 
 impl HealthProperty {
-    /// All of them.
+    /// All health properties.
     pub const ALL: [Self; 6] = [
         Self::NoResourceLeak,
         Self::NoMemoryLeak,
@@ -40,7 +40,7 @@ impl HealthProperty {
     /// The leak properties, which need a run in which one fault repeats.
     pub const LEAKS: [Self; 2] = [Self::NoResourceLeak, Self::NoMemoryLeak];
 
-    /// Its name in findings, and in the table `[properties]`.
+    /// The property's name in findings, and in the table `[properties]`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -42,17 +42,18 @@ pub struct Load {
     pub boots_runner: bool,
     /// Whether the test runner is known to be a Python program.
     pub has_python_runner: bool,
-    /// Whether it is a known runner for Node.js.
+    /// Whether the test runner is a known runner for Node.js.
     pub has_node_runner: bool,
-    /// The names of the variables that its command inherits from the user.
+    /// The names of the variables that the suite's command inherits from the user.
     pub inherited_variables: BTreeSet<String>,
-    /// Whether its tests read the clock without the C library, and so out of libfaketime's reach.
+    /// Whether the suite's tests read the clock without the C library, and so out of libfaketime's
+    /// reach.
     pub bypasses_libc: bool,
-    /// The last day on which its certificates are valid, if it has any.
+    /// The last day on which the suite's certificates are valid, if it has any.
     pub last_day: Option<super::Date>,
     /// How long after midnight the machines boot.
     pub time_of_day: Span,
-    /// How a run can choose the order of its tests.
+    /// How a run can choose the order of the suite's tests.
     pub reordering: Reordering,
     /// Whether machines report each reply that leaves before a change is durable.
     pub reports_unsynced_replies: bool,
@@ -103,18 +104,19 @@ impl Reordering {
 /// Work that servers do after they have replied. They report its arrival as an event.
 #[derive(Clone, Copy, Debug)]
 pub struct Background {
-    /// The servers that do it.
+    /// The servers that do the background work.
     pub workers: NodeSet,
-    /// How long it may take without faults.
+    /// How long the background work may take without faults.
     pub within: Span,
 }
 
 /// The operations that the first client requests around an idle period.
 #[derive(Clone, Debug)]
 pub struct IdleRequests {
-    /// These read the results so far, which may expire during the period.
+    /// The operations before the period, which read the results so far. Those may expire during the
+    /// period.
     pub before: Vec<String>,
-    /// These show whether the system still works.
+    /// The operations after the period, which show whether the system still works.
     pub after: Vec<String>,
 }
 

@@ -22,38 +22,38 @@ use super::secrets::Secrets;
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
 pub struct MachineConfig {
-    /// Its host name.
+    /// The machine's host name.
     pub name: String,
-    /// The name that it shares with its replicas. Failure signatures use it instead of the host
-    /// name.
+    /// The name that the machine shares with its replicas. Failure signatures use it instead of the
+    /// host name.
     pub group: String,
-    /// Its other host names.
+    /// The machine's other host names.
     pub aliases: Vec<String>,
     /// A port that machines without an image reach at `localhost`, as if Docker had published it.
     pub published_port: Option<u16>,
-    /// Whether it is a dependency that is not under test.
+    /// Whether the machine is a dependency that is not under test.
     pub is_trusted: bool,
-    /// Whether its program is the built-in mock of an HTTP API.
+    /// Whether the machine's program is the built-in mock of an HTTP API.
     pub is_mock: bool,
-    /// The certificate of a CA that its programs trust in addition to the public ones.
+    /// The certificate of a CA that the machine's programs trust in addition to the public ones.
     pub extra_ca: Option<&'static str>,
-    /// The faults that it is trusted not to have. No scenario may give it one.
+    /// The faults that the machine is trusted not to have. No scenario may give it one.
     pub spared: Vec<FaultKind>,
-    /// Whether it is spared `terminate` only because nothing says that it keeps its data.
+    /// Whether the machine is spared `terminate` only because nothing says that it keeps its data.
     pub is_restart_unproven: bool,
-    /// The name of the workload whose client it is. `None` for servers, which come first.
+    /// The name of the workload whose client the machine is. `None` for servers, which come first.
     pub workload: Option<&'static str>,
-    /// Whether it is a part of the simulator, which no fault may strike.
+    /// Whether the machine is a part of the simulator, which no fault may strike.
     pub is_reliable: bool,
-    /// Its image and how to run that. Without one, it sees the system of the host.
+    /// The machine's image and how to run it. Without one, the machine sees the system of the host.
     pub container: Option<Arc<Container>>,
-    /// Its volumes, outer ones first.
+    /// The machine's volumes, outer ones first.
     pub mounts: Vec<Mount>,
     /// The directories that must exist.
     pub directories: Vec<String>,
-    /// The paths and contents of its first files.
+    /// The paths and contents of the machine's first files.
     pub files: Vec<(String, String)>,
-    /// The paths among its mounts and first files that get another owner or mode.
+    /// The paths among the machine's mounts and first files that get another owner or mode.
     pub ownerships: Vec<(String, Ownership)>,
     /// The machines that must be ready before this one starts.
     pub after: Vec<NodeIndex>,
@@ -65,34 +65,36 @@ pub struct MachineConfig {
     pub upgrade: Vec<Arc<Program>>,
     /// Whether a second upgrade returns to [`Self::run`].
     pub rolls_back: bool,
-    /// How long its programs have after `SIGTERM`. Without it, they have until the fault ends.
+    /// How long the machine's programs have after `SIGTERM`. Without it, they have until the fault
+    /// ends.
     pub grace: Option<Span>,
     /// Whether new programs may start while the old ones use their grace period.
     pub overlaps: bool,
-    /// The conditions that it meets when it is ready.
+    /// The conditions that the machine meets when it is ready.
     pub ready: Readiness,
-    /// The user's checks that run on it.
+    /// The user's checks that run on the machine.
     pub checks: Vec<Arc<Check>>,
-    /// A host name under which its programs reach its agents, without crossing the network.
+    /// A host name under which the machine's programs reach its agents, without crossing the
+    /// network.
     pub agent_host: Option<&'static str>,
-    /// The commands that workloads may start on it, by name.
+    /// The commands that workloads may start on the machine, by name.
     pub commands: BTreeMap<String, Arc<Program>>,
-    /// Which exits of its programs are followed by another start. This takes precedence over the
-    /// policy of its container, and has no limit.
+    /// Which exits of the machine's programs are followed by another start. This takes precedence
+    /// over the policy of its container, and has no limit.
     pub restart: Restart,
-    /// The init system whose delays and limits those restarts have, if the user has named one.
+    /// The init system that sets the delays and limits of restarts, if the user has named one.
     pub init_system: Option<InitSystem>,
     /// Whether a Rust panic is tolerated, as long as the program survives it.
     pub may_panic: bool,
     /// Whether the crash of a process is left to its parent, if it has one.
     pub children_may_crash: bool,
-    /// What it logs when it becomes the leader.
+    /// What the machine logs when it becomes the leader.
     pub leader: Option<Regex>,
-    /// The values that its programs inherit from the host, and that no report may show.
+    /// The values that the machine's programs inherit from the host, and that no report may show.
     pub secrets: Secrets,
-    /// What it must not log.
+    /// What the machine must not log.
     pub forbidden: Vec<Regex>,
-    /// The faults that seeds may draw for it.
+    /// The faults that seeds may draw for the machine.
     pub faults: Vec<FaultKind>,
 }
 
@@ -106,7 +108,7 @@ impl MachineConfig {
         }
     }
 
-    /// Its interfaces in Compose networks. Only a Compose service has any.
+    /// The machine's interfaces in Compose networks. Only a Compose service has any.
     pub fn endpoints(&self) -> &[Endpoint] {
         self.container.as_ref().map_or(&[], |container| &container.endpoints)
     }
@@ -130,7 +132,7 @@ impl MachineConfig {
         Self { workload: Some(workload), after, ..Self::server(&format!("c{index}"), "client") }
     }
 
-    /// Whether it belongs to a workload, and not to the system under test.
+    /// Whether the machine belongs to a workload, and not to the system under test.
     #[must_use]
     pub const fn is_client(&self) -> bool {
         self.workload.is_some()
@@ -161,13 +163,13 @@ pub const HISTORY_FILE: &str = "/run/protosim/history.jsonl";
 /// A command that prints what is wrong. It passes if it prints nothing, and exits with 0.
 #[derive(Debug)]
 pub struct Check {
-    /// Its name in the file.
+    /// The check's name in the file.
     pub name: String,
     /// The command.
     pub program: Arc<Program>,
-    /// When it must pass.
+    /// When the check must pass.
     pub holds: Holds,
-    /// How long it is retried before its failure counts.
+    /// How long the check is retried before its failure counts.
     pub within: Span,
 }
 

@@ -71,7 +71,8 @@ pub struct Config {
     pub names: NodeNames,
     /// The amount and the timing of the clients' work.
     pub load: Load,
-    /// Without it, `/etc/hosts` has all machines, and the name server has no faults.
+    /// Without these DNS settings, `/etc/hosts` has all machines, and the name server has no
+    /// faults.
     pub dns: Option<Dns>,
     /// How long the system takes to suspect a machine. Faults and runs scale with it.
     pub timeout: Span,
@@ -157,7 +158,8 @@ impl Default for Flags {
 }
 
 impl Config {
-    /// These machines with the default settings, which scale with `timeout`.
+    /// Creates a configuration with the given machines and the default settings, which scale with
+    /// `timeout`.
     ///
     /// # Panics
     ///

@@ -28,7 +28,7 @@ pub(crate) struct Lease {
     pub(crate) name: String,
     pub(crate) machine: NodeIndex,
     address: Ipv4Addr,
-    /// When the name has left it.
+    /// When the name has left the address.
     left: Option<Time>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Lease {
 struct ActiveFault {
     id: FaultId,
     fault: Fault,
-    /// The machines whose lookups it affects.
+    /// The machines whose lookups the fault affects.
     nodes: NodeSet,
 }
 

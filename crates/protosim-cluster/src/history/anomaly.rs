@@ -23,18 +23,18 @@ pub struct Anomaly<'a> {
     pub entries: &'a [Entry],
     /// The operation with the wrong answer.
     pub culprit: &'a Entry,
-    /// The last earlier operation that contradicts it, if any does.
+    /// The last earlier operation that contradicts the `culprit`, if any does.
     pub witness: Option<&'a Entry>,
 }
 
 /// The kind of an anomaly.
 #[derive(Clone, Copy, Debug)]
 pub enum Diagnosis {
-    /// No outage can explain it, such as a value that was never written.
+    /// No outage can explain the anomaly, such as a value that was never written.
     Plain(&'static str),
     /// The answer lacks a change that was last seen at this time.
     Outdated(i64),
-    /// It has this name, and an outage since the witness may explain it.
+    /// The anomaly has this name, and an outage since the witness may explain it.
     Other(&'static str),
 }
 

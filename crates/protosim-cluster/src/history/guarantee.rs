@@ -18,7 +18,7 @@ pub struct Breach {
     pub name: &'static str,
     /// What has happened.
     pub reason: String,
-    /// The positions of the entries that show it.
+    /// The positions of the entries that show the violation.
     pub members: Vec<usize>,
 }
 

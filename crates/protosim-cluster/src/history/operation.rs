@@ -12,11 +12,12 @@ use serde_json::{Map, Value};
 /// A request of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Its text in reports, such as `write k0 7`.
+    /// The operation's text in reports, such as `write k0 7`.
     pub text: String,
-    /// Its text in scenarios, if that differs.
+    /// The operation's text in scenarios, if that differs from `text`.
     pub source: Option<String>,
-    /// Its fields for client programs and in history files: `f`, `key` and `value`, as in Jepsen.
+    /// The operation's fields for client programs and in history files: `f`, `key` and `value`, as
+    /// in Jepsen.
     pub fields: Map<String, Value>,
     /// The server that the client should ask. `None` until one is chosen.
     pub server: Option<u8>,
@@ -48,7 +49,7 @@ impl Operation {
         Self::new(format!("{function} {text}"), [("f", function.into()), ("value", text.into())])
     }
 
-    /// Whether it is administrative. No model knows it then.
+    /// Whether the operation is administrative. No model knows it then.
     pub fn is_admin(&self) -> bool {
         matches!(self.function(), "command" | "script")
     }
@@ -77,7 +78,7 @@ impl Operation {
         self.fields.get(name).unwrap_or(&Value::Null)
     }
 
-    /// Its fields in a history file, with those of its answer.
+    /// The operation's fields in a history file, with those of its answer.
     pub fn line(&self, answer: Option<&Answer>) -> Map<String, Value> {
         let mut line = self.fields.clone();
         match answer {
@@ -122,9 +123,9 @@ impl From<Output> for Answer {
 /// The result of an operation that took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Output {
-    /// Its text in reports.
+    /// The result's text in reports.
     pub text: String,
-    /// What it adds to the fields of its operation in a history file.
+    /// What the result adds to the fields of its operation in a history file.
     pub fields: Map<String, Value>,
 }
 

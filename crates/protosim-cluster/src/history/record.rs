@@ -32,7 +32,7 @@ pub fn output(entry: &Entry) -> Option<&Output> {
 pub struct Outages {
     /// When one has stopped or started, in order.
     pub stops: Vec<Time>,
-    /// When one has lost its power, in order.
+    /// When a server has lost its power, in order.
     pub power_losses: Vec<Time>,
     /// When the first fault has begun that may delay a sync.
     pub delayed: Option<Time>,

@@ -51,7 +51,7 @@ pub trait Agent: Any + Debug + DynClone {
         None
     }
 
-    /// Whether it has work left.
+    /// Whether the agent has work left.
     fn is_busy(&self) -> bool {
         self.deadline().is_some()
     }
@@ -100,9 +100,9 @@ pub type Counters = BTreeMap<&'static str, u64>;
 /// A machine during a step.
 #[derive(Debug)]
 pub struct Machine {
-    /// Its simulated Linux.
+    /// The machine's simulated Linux.
     pub kernel: protosim_kernel::Machine,
-    /// Starts and stops its programs.
+    /// Starts and stops the machine's programs.
     pub supervisor: Supervisor,
     /// Nanoseconds since the start of the run.
     pub now: u64,
@@ -113,9 +113,10 @@ pub struct Machine {
     pub cause: u64,
     /// The packets that the agent sends.
     pub outbox: Vec<Packet>,
-    /// What its agents have noticed in this step. Unlike an event, it does not enter the trace.
+    /// What the machine's agents have noticed in this step. Unlike an event, it does not enter the
+    /// trace.
     pub warning_signs: Vec<WarningSign>,
-    /// The statistics of its agents.
+    /// The statistics of the machine's agents.
     pub counters: Counters,
 }
 
@@ -144,11 +145,12 @@ pub struct ClientSettings {
     pub size: u32,
     /// Whether many requests are administrative commands, whatever the seed says.
     pub maintenance: bool,
-    /// Whether it waits for finished jobs to come back, whatever the seed says.
+    /// Whether a client waits for finished jobs to come back, whatever the seed says.
     pub linger: bool,
     /// The bug that `mutate` plants, to find out whether the test notices it.
     pub mutation: Option<Mutation>,
-    /// While a failure shrinks: its property. Requests that only test others may be left out.
+    /// The property of the failure that is being shrunk, if there is one. Requests that only test
+    /// others may be left out.
     pub sole_property: Option<&'static str>,
     /// While a failure shrinks: the longest wait for progress after the faults.
     pub wait_max: Option<Span>,

@@ -67,11 +67,11 @@ pub(crate) const KINDS: &[&str] = &[
 pub enum Event {
     /// A client begins an operation.
     Invoked {
-        /// Its number. A final operation has none.
+        /// The operation's number. A final operation has none.
         number: Option<u32>,
         /// The operation.
         operation: Operation,
-        /// The name of the server that it asks.
+        /// The name of the server that the client asks.
         server: Option<String>,
     },
     /// The client has an answer.
@@ -101,14 +101,14 @@ pub enum Event {
     Reached(&'static str),
     /// A request is about to leave the machine.
     Request {
-        /// The name of its round trip.
+        /// The name of the request's round trip.
         text: String,
         /// The server.
         peer: NodeIndex,
     },
     /// A reply is about to leave the machine.
     Reply {
-        /// The name of its round trip, and whether the reply is empty.
+        /// The name of the reply's round trip, and whether the reply is empty.
         text: String,
         /// The caller.
         peer: NodeIndex,
@@ -123,7 +123,7 @@ pub enum Event {
     HttpRequest(HttpRequest),
     /// An agent reports something to the observer of its workload.
     Reported {
-        /// Its description in traces, for which a trigger can wait.
+        /// The report's description in traces, for which a trigger can wait.
         text: String,
         /// The data, whose type only the workload knows.
         data: Arc<dyn Any + Send + Sync>,
@@ -140,9 +140,9 @@ pub enum Event {
     Noted(String),
     /// A coverage mark exists, or has been reached.
     Mark {
-        /// Its name.
+        /// The mark's name.
         name: String,
-        /// Whether it has been reached.
+        /// Whether the mark has been reached.
         is_reached: bool,
     },
     /// A property is violated.
@@ -154,11 +154,11 @@ pub enum Event {
 /// A request to a mock.
 #[derive(Clone, Debug)]
 pub struct HttpRequest {
-    /// The machine that has sent it, unless that is the mock itself.
+    /// The machine that has sent the request, unless that is the mock itself.
     pub sender: Option<NodeIndex>,
-    /// Whether it has used TLS, so that its packets are unreadable.
+    /// Whether the request has used TLS, so that its packets are unreadable.
     pub is_encrypted: bool,
-    /// Its method, its path, the start of its body, and its idempotency key.
+    /// The request's method and path, the start of its body, and its idempotency key.
     pub text: String,
 }
 
@@ -265,7 +265,7 @@ impl Event {
         }
     }
 
-    /// Its effect on the request of a client.
+    /// The event's effect on the request of a client.
     pub(crate) fn of_client(&self) -> Option<ClientEvent<Operation, Answer>> {
         if let Self::Invoked { operation, .. } = self {
             Some(ClientEvent::Invoked(operation.clone()))

@@ -28,7 +28,7 @@ const FIRST_BACKOFF: Span = Span::from_ms(100);
 pub(super) enum State {
     Created,
     Running,
-    /// Its command has ended, but it still has its addresses.
+    /// The container's command has ended, but the container still has its addresses.
     Exiting {
         until: u64,
     },
@@ -39,7 +39,8 @@ pub(super) enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FinalCheck {
     Healthy,
-    /// Its command has failed a moment ago, so it must also keep running for a while.
+    /// The container's command has failed a moment ago, so the container must also keep running for
+    /// a while.
     Stable,
 }
 
@@ -50,30 +51,30 @@ pub(super) enum FinalCheck {
 pub(crate) struct Lifecycle {
     pub(super) config: Arc<Container>,
     pub(super) state: State,
-    /// How often it has been replaced by a new container.
+    /// How often the container has been replaced by a new one.
     deploys: u32,
-    /// Whether its next start replaces it.
+    /// Whether the container's next start replaces it.
     pub(super) is_outdated: bool,
-    /// The number of faults that keep it paused.
+    /// The number of faults that keep the container paused.
     pub(super) freezes: u32,
-    /// When the services that depend on it start, unless it is up earlier.
+    /// When the services that depend on the container start, unless it is up earlier.
     head_start: Option<u64>,
     /// When the next periodic health check is due.
     pub(super) next_check: Option<u64>,
-    /// How many of those have failed in a row.
+    /// How many periodic health checks have failed in a row.
     pub(super) failed_checks: u64,
     pub(super) final_check: Option<FinalCheck>,
-    /// Whether the last exit of its command was a failure.
+    /// Whether the last exit of the container's command was a failure.
     pub(super) has_failed: bool,
     /// Whether the user has been told that Python's output is not buffered.
     pub(super) has_reported_python: bool,
-    /// The ports that were open when it was first up.
+    /// The ports that were open when the container was first up.
     opened: Option<Vec<u16>>,
-    /// Until when it may take to open its ports.
+    /// Until when the container may take to open its ports.
     deadline: Option<u64>,
-    /// How often its command has failed, for the limit of `restart: on-failure`.
+    /// How often the container's command has failed, for the limit of `restart: on-failure`.
     pub(super) failures: u32,
-    /// Whether it has exited for good.
+    /// Whether the container has exited for good.
     pub(super) has_completed: bool,
 }
 
@@ -98,12 +99,12 @@ impl Lifecycle {
         }
     }
 
-    /// Whether it has ever been up, healthy or not.
+    /// Whether the container has ever been up, healthy or not.
     const fn was_up(&self) -> bool {
         self.opened.is_some()
     }
 
-    /// Whether it meets Compose's condition `service_started`.
+    /// Whether the container meets Compose's condition `service_started`.
     pub(crate) fn has_started(&self) -> bool {
         self.was_up() || self.state != State::Created && self.head_start.is_none()
     }
@@ -150,7 +151,8 @@ impl Lifecycle {
         FIRST_BACKOFF.times(1 << doublings).plus(START)
     }
 
-    /// Its command starts. Returns the time of the first health check, unless that is now.
+    /// Records that the container's command starts. Returns the time of the first health check,
+    /// unless that is now.
     pub(super) fn start(&mut self, kernel: &mut Machine, now: u64) -> Option<u64> {
         match self.state {
             State::Created => self.head_start = Some(now + START.as_ns()),
@@ -165,7 +167,8 @@ impl Lifecycle {
         (!self.was_up() && !delay.is_zero()).then(|| now.saturating_add(delay.as_ns()))
     }
 
-    /// Whether it listens on all published ports, or else on an exposed one, or has timed out.
+    /// Whether the container listens on all published ports, or else on an exposed one, or has
+    /// timed out.
     pub(super) fn is_up(&mut self, kernel: &Machine) -> bool {
         let is_open = |port: &u16| kernel.is_listening(*port) && !kernel.is_loopback_only(*port);
         let ports = || self.config.ports.iter().filter(|port| !port.is_udp);
@@ -224,7 +227,7 @@ impl Lifecycle {
         (!timeout.is_zero()).then(|| now.saturating_add(timeout.as_ns()))
     }
 
-    /// Whether it would start again after a failure.
+    /// Whether the container would start again after a failure.
     pub(super) fn restarts(&self) -> bool {
         match self.config.restart {
             Restart::Never => false,
@@ -237,7 +240,8 @@ impl Lifecycle {
         matches!(self.config.restart, Restart::OnFailure(most) if most < u32::MAX)
     }
 
-    /// Its command has exited by itself. Returns whether that completes it.
+    /// Records that the container's command has exited by itself. Returns whether that completes
+    /// the container.
     pub(super) fn exit(&mut self, is_success: bool, was_healthy: bool) -> bool {
         self.failures += u32::from(!is_success);
         self.has_failed = !is_success;

@@ -17,7 +17,7 @@ const INTERVAL: Span = Span::from_ms(200);
 /// The active outages of a machine.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outages {
-    /// For each one, whether it is silent.
+    /// For each active outage, whether it is silent.
     silent: Vec<bool>,
     /// The rate limit is a token bucket. This is the machine's clock when it is full again.
     refilled_at: u64,

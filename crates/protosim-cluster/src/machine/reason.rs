@@ -21,7 +21,8 @@ const BEFORE_STATUS: [&str; 11] = [
     "returns",
 ];
 
-/// So is a number before one of these, as in `404 Not Found` or `503 Server Error`.
+/// A number before one of these phrases is an HTTP status, as in `404 Not Found` or
+/// `503 Server Error`.
 const AFTER_STATUS: [&str; 13] = [
     "bad gateway",
     "bad request",

@@ -41,17 +41,18 @@ pub struct RoundTrips {
 /// What is known about all requests with one name.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RoundTrip {
-    /// The text of its `Request` event.
+    /// The text of the round trip's `Request` event.
     pub name: String,
-    /// The machines that have sent it. They belong to one group.
+    /// The machines that have sent the request. They belong to one group.
     pub callers: NodeSet,
-    /// The machines that have received it. They belong to one group too.
+    /// The machines that have received the request. They belong to one group.
     pub servers: NodeSet,
-    /// False if it certainly changes nothing by itself, like a statement within a transaction.
+    /// False if the request certainly changes nothing by itself, like a statement within a
+    /// transaction.
     pub may_have_effect: bool,
-    /// When it first occurred.
+    /// When the request first occurred.
     pub first_at: Time,
-    /// When it last occurred.
+    /// When the request last occurred.
     pub last_at: Time,
     /// The shortest time from a request to the moment at which its reply has left.
     pub latency: Option<Span>,
@@ -72,14 +73,14 @@ impl RoundTrip {
         (self.empty_replies > 0).then(|| format!("{}{EMPTY}", self.name))
     }
 
-    /// Whether it is an SQL statement that changes a schema, or the commit of one.
+    /// Whether the request is an SQL statement that changes a schema, or the commit of one.
     pub fn changes_schema(&self) -> bool {
         let (_, request) = self.name.split_once(": ").unwrap_or_default();
         let statement = request.trim_start_matches("COMMIT after ").to_ascii_uppercase();
         ["ALTER ", "CREATE ", "DROP "].iter().any(|verb| statement.starts_with(verb))
     }
 
-    /// Whether it seems to poll for work: only some of its replies have data.
+    /// Whether the round trip seems to poll for work: only some of its replies have data.
     pub const fn is_poll(&self) -> bool {
         self.replies > 0 && self.empty_replies > 0
     }

@@ -13,7 +13,7 @@ use crate::machine::{Event, Message, RunContext};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoundTripTracker {
     seen: BTreeMap<String, RoundTrip>,
-    /// Whether it asks kernels for the timeouts of callers, which is slow.
+    /// Whether the tracker asks kernels for the timeouts of callers, which is slow.
     measures_timeouts: bool,
 }
 

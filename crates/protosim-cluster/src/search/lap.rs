@@ -17,10 +17,10 @@ const LAPS_MAX: u64 = 3;
 /// What a search contributes to each lap.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct List {
-    /// Its row in the table.
+    /// The search's row in the table.
     pub(super) row: usize,
     pub(super) length: u64,
-    /// How many entries it adds before the next list has its turn.
+    /// How many entries the search adds before the next list has its turn.
     pub(super) turn: u64,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct List {
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) row: usize,
-    /// It counts on through the laps.
+    /// The entry's index in its list, which counts on through the laps.
     pub(super) index: u64,
     pub(super) progress: LapProgress,
 }

@@ -27,7 +27,7 @@ pub const SLOT_COUNT: u64 = 100;
 /// One way to look for bugs.
 #[expect(unused_variables, reason = "the names document the arguments")]
 pub trait Search: Debug + Send + Sync {
-    /// Its name in scenarios and summaries.
+    /// The search's name in scenarios and summaries.
     fn name(&self) -> &'static str;
 
     /// Draws the scenario of a seed, as a function of the arguments alone. `None` leaves the seed to
@@ -41,7 +41,7 @@ pub trait Search: Debug + Send + Sync {
         0
     }
 
-    /// Its kind of fault. `--only-faults` offers it the seeds of that kind.
+    /// The search's kind of fault. `--only-faults` offers the search the seeds of that kind.
     fn fault_kind(&self) -> Option<FaultKind> {
         None
     }
@@ -192,10 +192,10 @@ pub enum Share {
     /// The seeds with these remainders modulo [`SLOT_COUNT`], unless the user has narrowed the
     /// search. So any range of seeds has the same mix, and needs no shared state.
     Slots(&'static [u64]),
-    /// Its entries of each *lap*, unless the user has narrowed the search. A lap goes through the
-    /// lists of all such searches, which take turns in the order of their rows.
+    /// The search's entries of each *lap*, unless the user has narrowed the search. A lap goes
+    /// through the lists of all such searches, which take turns in the order of their rows.
     Lap {
-        /// How many entries it adds at each turn.
+        /// How many entries the search adds at each turn.
         turn: u64,
     },
 }

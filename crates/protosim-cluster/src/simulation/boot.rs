@@ -48,7 +48,7 @@ pub(crate) struct Booted {
     pub(super) nodes: Vec<Node>,
     /// The length of the boot.
     pub(super) age: Span,
-    /// How many events it took.
+    /// How many events the boot took.
     pub(crate) events: u64,
     pub(super) notes: Notes,
     /// The connections of the boot.

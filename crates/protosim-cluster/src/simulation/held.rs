@@ -51,7 +51,8 @@ const LIBRARY_PACKAGES: [&str; 15] = [
     "time.",
 ];
 
-/// These mark a bare address, and the sources of Python, of our plugins and of Node.js.
+/// The substrings that mark a bare address, and the sources of Python, of our plugins and of
+/// Node.js.
 const FOREIGN_SOURCES: [&str; 6] =
     ["+0x", "/lib/python", "/lib64/python", "(<frozen ", "/run/protosim/", "/out/../"];
 

@@ -84,15 +84,15 @@ impl Notes {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClientRecord {
-    /// Its process in the history. After an unknown outcome, a client is a new process.
+    /// The client's process in the history. After an unknown outcome, a client is a new process.
     process: u64,
-    /// The number of its next operation.
+    /// The number of the client's next operation.
     pub(super) next: u32,
-    /// The server that has last sent it data.
+    /// The server that has last sent data to the client.
     last_sender: Option<NodeIndex>,
-    /// The number of its operations that have succeeded.
+    /// The number of the client's operations that have succeeded.
     pub(crate) answered: u64,
-    /// The result of the last of them.
+    /// The result of the client's last successful operation.
     pub(crate) answer: Option<Answer>,
 }
 

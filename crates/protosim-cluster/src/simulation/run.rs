@@ -57,7 +57,7 @@ pub struct Simulation {
     pub(super) cluster: Arc<Cluster>,
     pub(super) scenario: Rc<Scenario>,
     pub(super) world: Watched<Programs>,
-    /// `None` only while a driver has it.
+    /// `None` only while a driver has the run's progress.
     pub(super) progress: Option<Progress<Operation>>,
     pub(super) phases: Phases,
     /// Earlier copies of the run. *Twins* start from them: forks that repeat it up to some moment,

@@ -39,7 +39,7 @@ const FOCUS_FACTOR: u64 = 4;
 /// The most turns in a run of a whole suite whose tests can also run on their own.
 const SUITE_TURNS: u64 = 5 * TURNS;
 
-/// How often these surveys count their turns.
+/// How often the survey of a test or a suite counts its turns.
 const TEST_SLICE: Span = Span::from_ms(10);
 
 /// Checking the files of a cached survey takes about as long as a quicker one of a single test.
@@ -72,7 +72,7 @@ const fn effort(config: &Config) -> u64 {
     if config.faults.focus.is_empty() { 1 } else { FOCUS_FACTOR }
 }
 
-/// Also returns whether another attempt would have the same result.
+/// Runs the survey. Returns it, and whether another attempt would have the same result.
 fn run(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,

@@ -17,7 +17,7 @@ pub struct Leftovers {
     /// The number of threads that the test has started and that are still alive. For Go, this is the
     /// number of all goroutines, including those of the runtime.
     pub threads: u32,
-    /// The functions in which those threads are.
+    /// The functions in which the leftover threads are.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub functions: BTreeSet<String>,
     /// The source files of the code under test in which a thread has panicked, or has died of an

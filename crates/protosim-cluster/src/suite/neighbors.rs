@@ -56,7 +56,7 @@ impl Overlap {
 /// A test that may run beside another one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Neighbor {
-    /// Its name.
+    /// The neighboring test's name.
     pub test: String,
     /// What both tests use.
     pub shares: SharedResource,

@@ -11,23 +11,23 @@ use super::Leftovers;
 /// The results of one test, in any number of runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TestCounts {
-    /// The runs in which its runner has reported it as passed.
+    /// The runs in which the test's runner has reported it as passed.
     pub passed: u64,
-    /// The runs in which it has failed, crashed or hung.
+    /// The runs in which the test has failed, crashed or hung.
     pub failed: u64,
-    /// The runs in which it has had a schedule of its own, alone or in a batch.
+    /// The runs in which the test has had a schedule of its own, alone or in a batch.
     #[serde(default)]
     pub schedules: u64,
-    /// How many of these schedules were directed.
+    /// How many of the test's own schedules were directed.
     #[serde(default)]
     pub directed: u64,
-    /// A limitation of the simulator that would explain its error.
+    /// A limitation of the simulator that would explain the test's error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limitation: Option<String>,
     /// What the first run has shown, if the test can run on its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<TestProfile>,
-    /// Why the search has left out some or all of its schedules.
+    /// Why the search has left out some or all of the test's schedules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub omission: Option<Omission>,
 }
@@ -50,37 +50,38 @@ impl TestCounts {
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 pub struct TestProfile {
-    /// Its result.
+    /// The result of the test's calm run.
     pub result: CalmResult,
     /// What could make another run differ.
     pub uses: BTreeSet<Variation>,
-    /// Whether it reads the wall clock at all, and so may depend on the date.
+    /// Whether the test reads the wall clock at all, and so may depend on the date.
     #[serde(default)]
     pub reads_date: bool,
-    /// The threads that it has started, or in Go the goroutines.
+    /// The threads that the test has started, or in Go the goroutines.
     #[serde(default)]
     pub threads: u64,
-    /// The datagrams and the TCP segments that it has sent.
+    /// The datagrams and the TCP segments that the test has sent.
     #[serde(default)]
     pub messages: u64,
-    /// How often it has waited for the disk.
+    /// How often the test has waited for the disk.
     #[serde(default)]
     pub syncs: u64,
-    /// What it has left behind. `None` if other runs are not compared with that.
+    /// What the test has left behind. `None` if other runs are not compared with that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leftovers: Option<Leftovers>,
-    /// The real time that it has taken, in milliseconds.
+    /// The real time that the test has taken, in milliseconds.
     pub wall_ms: u64,
-    /// The source file or the executable that contains it.
+    /// The source file or the executable that contains the test.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The number of tests before it in the suite's own order.
+    /// The number of tests before this one in the suite's own order.
     #[serde(default)]
     pub position: u64,
-    /// Whether it has shared its process with those, and so may depend on them.
+    /// Whether the test has shared its process with the tests before it, and so may depend on them.
     #[serde(default)]
     pub follows_others: bool,
-    /// Whether it asks to run beside other such tests of its executable, as with Go's `t.Parallel`.
+    /// Whether the test asks to run beside other such tests of its executable, as with Go's
+    /// `t.Parallel`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_parallel: bool,
     /// The first of the million seeds that run only this test. It follows from the test's name.
@@ -133,21 +134,21 @@ impl TestProfile {
         !self.uses.is_empty() || self.result != CalmResult::Passed
     }
 
-    /// Whether it has a second thread, a process or a connection, with which it could race.
+    /// Whether the test has a second thread, a process or a connection, with which it could race.
     #[must_use]
     pub fn has_rivals(&self) -> bool {
         let rivals = [Variation::Threads, Variation::Processes, Variation::Sockets];
         rivals.iter().any(|rival| self.uses.contains(rival))
     }
 
-    /// Whether it has nodes that send messages to each other.
+    /// Whether the test has nodes that send messages to each other.
     #[must_use]
     pub fn has_peers(&self) -> bool {
         self.uses.contains(&Variation::Peers)
     }
 
-    /// Whether it seems to run several nodes of a distributed system. Without sockets, those still have
-    /// many threads and their timers.
+    /// Whether the test seems to run several nodes of a distributed system. Without sockets, those
+    /// still have many threads and their timers.
     #[must_use]
     pub fn has_nodes(&self) -> bool {
         const NODE_THREADS_MIN: u64 = 10;
@@ -155,7 +156,7 @@ impl TestProfile {
             || self.threads >= NODE_THREADS_MIN && self.uses.contains(&Variation::Timers)
     }
 
-    /// Whether its result may depend on timing.
+    /// Whether the test's result may depend on timing.
     #[must_use]
     pub fn is_concurrent(&self) -> bool {
         self.uses.iter().any(|used| !matches!(used, Variation::Clock | Variation::Randomness))
@@ -168,12 +169,12 @@ impl TestProfile {
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum CalmResult {
-    /// It has passed.
+    /// The test has passed.
     #[default]
     Passed,
-    /// It has failed, crashed or hung.
+    /// The test has failed, crashed or hung.
     Failed,
-    /// It was stopped, because it was too costly to simulate.
+    /// The test was stopped, because it was too costly to simulate.
     Stopped,
 }
 
@@ -200,7 +201,7 @@ pub enum Variation {
 }
 
 impl Variation {
-    /// Its name in reports.
+    /// The variation's name in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -221,12 +222,12 @@ impl Variation {
 pub enum Omission {
     /// The test belongs to another slice of `--partition`.
     OtherSlice,
-    /// The search ended before its turn.
+    /// The search ended before the test's turn.
     NoTime,
-    /// Its runs would have taken the time of the other tests.
+    /// The test's runs would have taken the time of the other tests.
     TooCostly,
     /// The run with this seed was stopped. It is slow, or it hangs.
     Unfinished(u64),
-    /// It passes only along with other tests.
+    /// The test passes only along with other tests.
     NeedsOthers,
 }

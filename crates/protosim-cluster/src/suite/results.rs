@@ -48,13 +48,13 @@ pub struct TestResults {
 /// What one run of a test has cost and has yielded. It guides the search.
 #[derive(Clone, Debug, Default)]
 pub struct TestEffort {
-    /// Its real time within a batch.
+    /// The test's real time within a batch.
     pub wall: Span,
-    /// A hash for each distinct pair of places between which its threads have switched.
+    /// A hash for each distinct pair of places between which the test's threads have switched.
     pub switch_sites: BTreeSet<u32>,
-    /// Its share of the [pause](TestResults::pause) of a batch.
+    /// The test's share of the [pause](TestResults::pause) of a batch.
     pub pause: Span,
-    /// What it has used in an inventory that other tests could use too.
+    /// What the test has used in an inventory that other tests could use too.
     pub resources: ResourceUses,
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct TestStudy<'a> {
     cluster: &'a Arc<Cluster>,
     test: String,
     profile: TestProfile,
-    /// The test that runs beside it.
+    /// The test that runs beside the studied one.
     neighbor: Option<String>,
     survey: OnceCell<Arc<Survey>>,
 }
@@ -45,7 +45,8 @@ impl<'a> TestStudy<'a> {
 }
 
 impl Study for TestStudy<'_> {
-    /// It is about the traffic between machines, and there is only one.
+    /// Returns `None`: a calm run is about the traffic between machines, and there is only one
+    /// machine.
     fn calm_run(&self) -> Option<&CalmRun> {
         None
     }

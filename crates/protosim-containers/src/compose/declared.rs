@@ -14,11 +14,11 @@ const WORKFLOWS: &str = ".github/workflows";
 /// An entry below a key `services`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct DeclaredService {
-    /// The path of its file, relative to the project.
+    /// The path of the service's file, relative to the project.
     pub file: PathBuf,
-    /// Its image, as it is written.
+    /// The service's image, as it is written.
     pub image: String,
-    /// Its variables, without those whose values refer to other variables.
+    /// The service's variables, without those whose values refer to other variables.
     pub environment: BTreeMap<String, String>,
     /// The port on the host for each published port of the container.
     pub ports: BTreeMap<u16, u16>,

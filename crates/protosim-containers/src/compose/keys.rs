@@ -15,16 +15,17 @@ const SIMULATED: &str = "build cap_add cap_drop command configs container_name d
     restart scale secrets security_opt stdin_open stop_grace_period stop_signal tmpfs ulimits user \
     dns_opt dns_search shm_size tty volumes volumes_from working_dir pull_policy";
 
-/// These concern only the engine, or the world outside the project.
+/// The keys that concern only the engine, or the world outside the project.
 const IRRELEVANT: &str = "annotations attach cgroup_parent develop dns label_file labels logging \
     pull_refresh_after";
 
-/// These limit or tune resources. The result of each run lists them as not simulated.
+/// The keys that limit or tune resources. The result of each run lists them as not simulated.
 const UNENFORCED: &str = "blkio_config cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period \
     cpu_rt_runtime cpu_shares cpus cpuset mem_limit mem_reservation mem_swappiness memswap_limit \
     oom_kill_disable oom_score_adj pids_limit storage_opt";
 
-/// These are not simulated, and ignoring them would change what the service does.
+/// The keys that are not simulated, and that cannot be ignored without changing what the service
+/// does.
 const REFUSED: &str = "cgroup credential_spec device_cgroup_rules devices external_links gpus \
     isolation mac_address models post_start pre_start pre_stop provider runtime use_api_socket \
     userns_mode uts";

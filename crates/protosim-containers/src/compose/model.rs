@@ -12,9 +12,9 @@ use crate::image::{Build, HealthCheck};
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
 pub struct Service {
-    /// Where the file defines it.
+    /// Where the file defines the service.
     pub place: Option<SourceLocation>,
-    /// The name of its image.
+    /// The name of the service's image.
     pub image: String,
     /// How to build the image.
     pub build: Option<Build>,
@@ -22,76 +22,76 @@ pub struct Service {
     pub never_pulls: bool,
     /// The number of containers. It is zero if no active profile has the service.
     pub replicas: u8,
-    /// The start of its command line.
+    /// The start of the service's command line.
     pub entrypoint: Option<Vec<String>>,
     /// The arguments that follow the entrypoint.
     pub command: Option<Vec<String>>,
-    /// Its variables. One without a value is removed from those of the image.
+    /// The service's variables. One without a value is removed from those of the image.
     pub environment: BTreeMap<String, Option<String>>,
-    /// Its working directory.
+    /// The service's working directory.
     pub directory: Option<String>,
     /// `USER` or `USER:GROUP`.
     pub user: Option<String>,
-    /// Its supplementary groups.
+    /// The service's supplementary groups.
     pub groups: Vec<String>,
-    /// The capabilities that it gets in addition to the usual ones, by name.
+    /// The capabilities that the service gets in addition to the usual ones, by name.
     pub added_capabilities: Vec<String>,
-    /// The default capabilities that it loses, by name.
+    /// The default capabilities that the service loses, by name.
     pub dropped_capabilities: Vec<String>,
     /// Whether set-user-ID programs gain nothing.
     pub no_new_privileges: bool,
     /// Soft and hard resource limits, by name.
     pub limits: BTreeMap<String, [u64; 2]>,
-    /// Its host name.
+    /// The service's host name.
     pub hostname: Option<String>,
     /// The name that replaces `PROJECT-SERVICE-NUMBER`.
     pub container_name: Option<String>,
-    /// Its other names in all of its networks.
+    /// The service's other names in all of its networks.
     pub aliases: BTreeSet<String>,
-    /// How it looks up names.
+    /// How the service looks up names.
     pub resolver: Resolver,
-    /// The networks that it is in.
+    /// The networks that the service is in.
     pub networks: BTreeMap<String, Membership>,
     /// Further entries of `/etc/hosts`: an address or `host-gateway`, by name.
     pub hosts: BTreeMap<String, String>,
     /// The sysctls `tcp_keepalive_time`, `_intvl` and `_probes`.
     pub tcp_keepalive: [Option<u32>; 3],
-    /// Its exposed and published ports.
+    /// The service's exposed and published ports.
     pub ports: BTreeSet<Port>,
-    /// Its volumes, secrets and configs, by their absolute paths in the container.
+    /// The service's volumes, secrets and configs, by their absolute paths in the container.
     pub mounts: BTreeMap<String, Mount>,
-    /// Whether its root file system is read-only.
+    /// Whether the service's root file system is read-only.
     pub is_read_only: bool,
-    /// The services that it waits for.
+    /// The services that this one waits for.
     pub dependencies: BTreeMap<String, Condition>,
-    /// What it changes in the health check of its image.
+    /// What the service changes in the health check of its image.
     pub health_check: HealthCheck,
-    /// Its restart policy.
+    /// The service's restart policy.
     pub restart: Restart,
-    /// The name or the number of the signal that stops it.
+    /// The name or the number of the signal that stops the service.
     pub stop_signal: Option<String>,
     /// The nanoseconds between that signal and `SIGKILL`.
     pub stop_grace_period: Option<u64>,
-    /// Whether an init process forwards signals to it.
+    /// Whether an init process forwards signals to the service.
     pub has_init: bool,
-    /// Whether its standard input stays open.
+    /// Whether the service's standard input stays open.
     pub keeps_input: bool,
-    /// Whether its standard streams are a terminal.
+    /// Whether the service's standard streams are a terminal.
     pub has_tty: bool,
-    /// Its keys that are accepted, but not enforced, such as limits on memory.
+    /// The service's keys that are accepted, but not enforced, such as limits on memory.
     pub unenforced: Vec<String>,
 }
 
 /// The keys of a service that affect only its own lookups.
 #[derive(Clone, Debug, Default)]
 pub struct Resolver {
-    /// What follows its host name in `/etc/hosts`.
+    /// What follows the service's host name in `/etc/hosts`.
     pub domain: Option<String>,
     /// The `search` line of `/etc/resolv.conf`.
     pub search: Vec<String>,
     /// The `options` line of that file.
     pub options: Vec<String>,
-    /// Its `links`: the service for each further name.
+    /// The service's `links`: the linked service for each further name.
     pub links: BTreeMap<String, String>,
 }
 
@@ -109,18 +109,18 @@ pub struct Membership {
 /// What a service waits for in another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// Its command runs.
+    /// The other service's command runs.
     Started,
-    /// Its health check has passed.
+    /// The other service's health check has passed.
     Healthy,
-    /// Its command has exited with 0.
+    /// The other service's command has exited with 0.
     Completed,
 }
 
 /// When a container starts again after it has exited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Restart {
-    /// It stays stopped.
+    /// The container stays stopped.
     #[default]
     Never,
     /// After a failure, at most this many times.
@@ -132,20 +132,20 @@ pub enum Restart {
 /// A port of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Port {
-    /// Its number in the container.
+    /// The port's number in the container.
     pub target: u16,
-    /// Its number on the host, if the file fixes one.
+    /// The port's number on the host, if the file fixes one.
     pub published: Option<u16>,
-    /// Whether it is for UDP instead of TCP.
+    /// Whether the port is for UDP instead of TCP.
     pub is_udp: bool,
 }
 
 /// A directory or a file that is mounted in a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
-    /// Where its files come from.
+    /// Where the mount's files come from.
     pub source: MountSource,
-    /// Whether the container cannot change them.
+    /// Whether the container cannot change the mounted files.
     pub is_read_only: bool,
 }
 
@@ -154,9 +154,10 @@ pub struct Mount {
 pub enum MountSource {
     /// A volume.
     Volume {
-        /// Its name, followed by a path if only a part of it is mounted. `None` if it is anonymous.
+        /// The volume's name, followed by a path if only a part of it is mounted. `None` if it is
+        /// anonymous.
         name: Option<String>,
-        /// Whether it begins with the image's files at that path.
+        /// Whether the volume begins with the image's files at the path where it is mounted.
         copies: bool,
     },
     /// An absolute path of the host.
@@ -170,11 +171,11 @@ pub enum MountSource {
 /// The options of a `tmpfs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tmpfs {
-    /// Its capacity in bytes, if it has a limit.
+    /// The capacity of the `tmpfs` in bytes, if it has a limit.
     pub size: Option<u64>,
-    /// Whether its files can be executed.
+    /// Whether files in the `tmpfs` can be executed.
     pub allows_exec: bool,
-    /// The owner and the mode of its top directory.
+    /// The owner and the mode of the top directory of the `tmpfs`.
     pub ownership: Ownership,
 }
 

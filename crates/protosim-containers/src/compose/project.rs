@@ -114,11 +114,12 @@ impl Options {
 /// What `docker compose up` would start.
 #[derive(Debug)]
 pub struct Project {
-    /// The start of the names of its containers and images.
+    /// The start of the names of the project's containers and images.
     pub name: String,
     /// The services with their names. Each follows those that it depends on.
     pub services: Vec<(String, Service)>,
-    /// The Compose files and environment files that define it. Optional ones need not exist.
+    /// The Compose files and environment files that define the project. Optional ones need not
+    /// exist.
     pub files: BTreeSet<PathBuf>,
 }
 

@@ -11,7 +11,8 @@ use super::yaml::{Node, Value, clean};
 use super::{keys, mount_options};
 use crate::Result;
 
-/// These cannot be bind-mounted, because they would expose the host's kernel to the simulation.
+/// The directories that cannot be bind-mounted, because they would expose the host's kernel to the
+/// simulation.
 const KERNEL_DIRECTORIES: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 /// The mounts by their absolute paths in the container. Of two with the same path, the last wins.

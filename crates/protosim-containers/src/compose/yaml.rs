@@ -32,7 +32,7 @@ const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 struct File {
     path: PathBuf,
     text: String,
-    /// Where its relative paths start.
+    /// Where the file's relative paths start.
     directory: PathBuf,
 }
 
@@ -79,7 +79,7 @@ pub(super) struct Node {
 pub(super) enum Value {
     #[default]
     Null,
-    /// Also a number or a Boolean.
+    /// A string, a number or a Boolean.
     Text(String),
     List(Vec<Node>),
     Map(Map),

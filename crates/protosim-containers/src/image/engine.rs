@@ -20,14 +20,14 @@ pub struct Build {
     pub inline: Option<String>,
     /// Further options of `docker build`, as `--name=value`.
     pub options: Vec<String>,
-    /// The variables that its `--secret` options name.
+    /// The variables that the build's `--secret` options name.
     pub secrets: BTreeMap<String, String>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Status {
     Missing,
-    /// It is installed, but fails with this message. Its daemon is probably not running.
+    /// The engine is installed, but fails with this message. Its daemon is probably not running.
     Broken(String),
     Usable,
 }

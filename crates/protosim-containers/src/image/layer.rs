@@ -37,7 +37,7 @@ pub(super) struct Entry {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Kind {
-    /// Its contents are in the file that is named after the index of the entry. A FIFO is
+    /// A file, whose contents are in the file that is named after the index of the entry. A FIFO is
     /// stored as an empty file.
     File,
     Directory,

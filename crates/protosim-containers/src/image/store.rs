@@ -22,11 +22,11 @@ const TRANSPORTS: [&str; 3] = ["oci:", "oci-archive:", "docker-archive:"];
 /// An image, and the ways in which it may be obtained.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
-    /// Its name in an engine or a registry, or the path of an archive after its prefix.
+    /// The image's name in an engine or a registry, or the path of an archive after its prefix.
     pub name: &'a str,
-    /// How to build it.
+    /// How to build the image.
     pub build: Option<&'a Build>,
-    /// Whether it must not come from a registry.
+    /// Whether the image must not come from a registry.
     pub never_pulls: bool,
     /// The ID that a saved failure has recorded. No other image will do, and nothing is built.
     pub recorded: Option<&'a str>,

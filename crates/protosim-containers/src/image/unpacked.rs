@@ -17,13 +17,13 @@ const LINKS_MAX: usize = 40;
 /// A verified image. Nothing may change its files.
 #[derive(Debug)]
 pub struct Image {
-    /// The digest of its configuration, which covers all layers.
+    /// The digest of the image's configuration, which covers all layers.
     pub id: String,
-    /// The digests of its uncompressed layers.
+    /// The digests of the image's uncompressed layers.
     pub layers: Vec<String>,
-    /// The absolute path of the directory with its files.
+    /// The absolute path of the directory with the image's files.
     pub root: String,
-    /// How to run it.
+    /// How to run the image.
     pub settings: Settings,
     /// By their paths in the image, the files with attributes that follow neither from their
     /// directory nor from their copy in the cache.
@@ -57,7 +57,7 @@ pub struct Attributes {
 pub struct HardLinks {
     /// Identifies the file within its image.
     pub id: u32,
-    /// The number of its names.
+    /// The number of the file's names.
     pub count: u32,
 }
 

@@ -29,9 +29,9 @@ use crate::window::{self, WindowCall};
 #[schemars(rename = "CrashStatus")]
 pub(super) enum Status {
     Fail,
-    /// `--fail-on` leaves out its class.
+    /// `--fail-on` leaves out the finding's class.
     Warning,
-    /// `--known` lists all its signatures.
+    /// `--known` lists all of the finding's signatures.
     Known,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct CrashFinding {
     /// The reason that `--known` gives.
     pub(super) known: Option<String>,
     pub(super) faults: Vec<FaultKind>,
-    /// The numbers of the calls at which it has happened.
+    /// The numbers of the calls at which the failure has happened.
     pub(super) calls: Vec<usize>,
     /// The affected files. The first one is that of the example.
     pub(super) paths: Vec<String>,
@@ -66,7 +66,7 @@ pub(super) struct CrashFinding {
     pub(super) file_systems: &'static str,
     /// The option to use if the tool does not promise this.
     pub(super) hint: Option<&'static str>,
-    /// The directory with its scenario and its web page.
+    /// The directory with the finding's scenario and its web page.
     pub(super) directory: Option<String>,
     #[serde(skip)]
     pub(super) scenario: Scenario,

@@ -18,7 +18,7 @@ pub enum Sink {
     Closed,
     /// The user has asked for `-`.
     Stderr,
-    /// Dropping it writes what is still buffered.
+    /// A file, which writes what is still buffered when it is dropped.
     File(BufWriter<File>),
 }
 

@@ -17,7 +17,7 @@ const STABLE_AFTER: Duration = Duration::from_secs(2);
 /// The state of a listening socket in `/proc/net/tcp`.
 const LISTEN: &str = "0A";
 
-/// Whether it has exited with 0 by itself, and stays stopped.
+/// Whether the container of `node` has exited with 0 by itself, and stays stopped.
 pub(super) fn has_completed(project: &Project<'_>, node: NodeIndex) -> bool {
     let machine = &project.machines[node.index()];
     let restarts = machine.restart_policy() == Restart::Always;

@@ -42,7 +42,7 @@ pub struct Pattern {
     pub moment: WorldEvent,
     /// The kind of message, zone or process event.
     pub kind: u8,
-    /// The nodes to which it may happen.
+    /// The nodes to which a matching event may happen.
     pub nodes: NodeSet,
     /// The nodes that may be at the other end of the link, if there is one.
     pub peers: NodeSet,
@@ -69,9 +69,9 @@ pub struct BreakpointId(u32);
 pub struct BreakpointHit {
     /// The breakpoint.
     pub watch: BreakpointId,
-    /// The observation that hit it.
+    /// The observation that hit the breakpoint.
     pub observation: Observation,
-    /// When it happened, in virtual time since the start of the run.
+    /// When the breakpoint was hit, in virtual time since the start of the run.
     pub time: Time,
 }
 
@@ -82,11 +82,11 @@ pub struct Observation {
     pub moment: WorldEvent,
     /// The kind of message, zone or process event.
     pub kind: u8,
-    /// The node to which it happened.
+    /// The node to which the event happened.
     pub node: NodeIndex,
     /// The node at the other end of the link.
     pub peer: Option<NodeIndex>,
-    /// The packet, if it concerns one.
+    /// The packet, if the event concerns one.
     pub packet: Option<PacketName>,
     /// The subject of the packet or process event.
     pub identity: Option<u64>,
@@ -126,7 +126,7 @@ impl Observation {
 struct Breakpoint {
     id: BreakpointId,
     pattern: Pattern,
-    /// The number of matches until it is hit.
+    /// The number of matches until the breakpoint is hit.
     left: u32,
 }
 

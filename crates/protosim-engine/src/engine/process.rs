@@ -63,9 +63,9 @@ pub fn identity_of_text(text: &str) -> u64 {
 /// An operator action or a fault on a node that is a whole machine. The machine stays on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Intervention {
-    /// Its programs die at once, and stay stopped until [`Self::Start`].
+    /// The machine's programs die at once, and stay stopped until [`Self::Start`].
     Kill,
-    /// Its programs are asked to stop, and stay stopped until [`Self::Start`].
+    /// The machine's programs are asked to stop, and stay stopped until [`Self::Start`].
     Terminate,
     /// As [`Self::Terminate`], but the next version of the programs starts.
     Upgrade,
@@ -73,14 +73,14 @@ pub enum Intervention {
     Recreate,
     /// Undoes one of the above.
     Start,
-    /// One of its processes dies at once.
+    /// One of the machine's processes dies at once.
     KillProcess {
-        /// Its rank by age, from 1.
+        /// The rank of the process by age, from 1.
         nth: u32,
     },
-    /// It restarts if that has left it without a process that nothing supervises.
+    /// The machine restarts if `KillProcess` has left it without a process that nothing supervises.
     EndKillProcess,
-    /// Its programs are suspended until [`Self::Thaw`], and its kernel goes on.
+    /// The machine's programs are suspended until [`Self::Thaw`], and its kernel goes on.
     Freeze,
     /// Undoes one freeze.
     Thaw,
@@ -96,44 +96,44 @@ pub enum Intervention {
         at: Option<Arc<str>>,
         /// How many threads stall there.
         times: u32,
-        /// Whether they may go on early.
+        /// Whether the stalled threads may go on early.
         until_overtaken: bool,
         /// Whether the threads that arrive meanwhile stall too.
         all_threads: bool,
     },
-    /// Its threads run in a random order.
+    /// The machine's threads run in a random order.
     Schedule {
         /// The code locations at which threads may be preempted.
         points: Arc<[String]>,
         /// Whether threads have random rates, instead of random priorities.
         random_walk: bool,
     },
-    /// The faults of its disk change.
+    /// The faults of the machine's disk change.
     Disk {
         /// The latency in percent of the usual one, or [`HUNG`](super::disk::HUNG).
         percent: u64,
         /// The requests that fail.
         failure: DiskFailureMode,
     },
-    /// The next write to its disk fails.
+    /// The next write to the machine's disk fails.
     FailFlush,
-    /// A sector of one of its files becomes corrupt.
+    /// A sector of one of the machine's files becomes corrupt.
     Decay {
-        /// Decides which sector it is, and what it holds afterwards.
+        /// Decides which sector becomes corrupt, and what it holds afterwards.
         seed: u32,
     },
-    /// It loses its connections, and takes no new ones until [`Self::EndOutage`].
+    /// The machine loses its connections, and takes no new ones until [`Self::EndOutage`].
     Outage {
-        /// Whether it sends no resets.
+        /// Whether the machine sends no resets.
         silent: bool,
     },
-    /// Time has been skipped, so its timers may be due.
+    /// Time has been skipped, so the machine's timers may be due.
     SkipTime,
-    /// Its idle connections are dropped.
+    /// The machine's idle connections are dropped.
     DropIdle {
-        /// How long they must have been idle.
+        /// How long the connections must have been idle.
         timeout: Span,
-        /// Whether their packets vanish without a reset.
+        /// Whether the packets of the dropped connections vanish without a reset.
         blackhole: bool,
     },
     /// Undoes one outage.

@@ -26,7 +26,7 @@ pub(crate) struct OpenStep {
     beats: u64,
     pub(crate) time: Time,
     pub(crate) node: NodeIndex,
-    /// The sender and the kind of its input, if that is a message.
+    /// The sender and the kind of the step's input, if that is a message.
     pub(crate) message: Option<MessageOrigin>,
 }
 

@@ -175,7 +175,7 @@ impl Span {
 
 const UNITS: [(u64, &str); 4] = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us"), (1, "ns")];
 
-/// These are read, but never written.
+/// The units of time that are read, but never written.
 const LONG_UNITS: [(u64, &str); 2] = [(3_600_000_000_000, "h"), (60_000_000_000, "m")];
 
 /// Invalid text for a [`Span`].

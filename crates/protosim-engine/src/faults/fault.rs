@@ -260,8 +260,8 @@ pub enum Fault {
     KillProcess {
         /// The machine.
         node: Selector,
-        /// Which process it is, by age: 1 is the oldest. If there are fewer, it is the youngest. A
-        /// machine with a single process loses none.
+        /// Which process is killed, by age: 1 is the oldest. If there are fewer, it is the
+        /// youngest. A machine with a single process loses none.
         nth: u32,
     },
     /// The programs of a machine get `SIGTERM`. When the step ends, those that still run are
@@ -269,7 +269,8 @@ pub enum Fault {
     Terminate {
         /// The machine.
         node: Selector,
-        /// Whether a new container replaces it, as in a deploy. Only its mounts keep their files.
+        /// Whether a new container replaces the old one, as in a deploy. Only its mounts keep their
+        /// files.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         recreate: bool,
     },
@@ -325,7 +326,7 @@ pub enum Fault {
     BitRot {
         /// The machine.
         node: Selector,
-        /// Decides which sector it is, and what it holds afterwards.
+        /// Decides which sector becomes corrupt, and what it holds afterwards.
         #[serde(default)]
         seed: u32,
     },
@@ -334,8 +335,8 @@ pub enum Fault {
     Outage {
         /// The machine.
         node: Selector,
-        /// Whether it sends no resets, as in a failover. Its peers then keep half-open connections,
-        /// on which all that has arrived is acknowledged.
+        /// Whether the machine sends no resets, as in a failover. Its peers then keep half-open
+        /// connections, on which all that has arrived is acknowledged.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         silent: bool,
     },
@@ -731,7 +732,7 @@ impl Fault {
         )
     }
 
-    /// Whether it corrupts a disk, or reports a write as durable that isn't.
+    /// Whether the fault corrupts a disk, or reports a write as durable that isn't.
     #[must_use]
     pub const fn corrupts_disk(&self) -> bool {
         matches!(self, Self::Rot { .. } | Self::LoseWrite { .. } | Self::MisdirectWrite { .. })

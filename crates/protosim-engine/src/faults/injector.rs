@@ -106,7 +106,7 @@ impl Undo {
 #[derive(Clone, Debug)]
 pub struct Injector {
     limits: Limits,
-    /// In the order in which they started.
+    /// The active faults, in the order in which they started.
     active: Vec<(FaultId, Undo)>,
     next_id: u32,
 }

@@ -161,14 +161,14 @@ pub struct Trigger {
     /// name of a round trip.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// The node to which it happens: the sender for `sent`, the receiver for `delivered`. Any node,
-    /// if it is missing.
+    /// The node to which the event happens: the sender for `sent`, the receiver for `delivered`.
+    /// Any node, if it is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// The node at the other end of the link. Any node, if it is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<Selector>,
-    /// The number of the operation, view or session that it concerns. Any, if it is missing.
+    /// The number of the operation, view or session that the event concerns. Any, if it is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<u64>,
     /// Which occurrence to wait for, starting at 1.

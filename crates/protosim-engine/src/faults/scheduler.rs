@@ -83,7 +83,8 @@ struct ResolvedTrigger {
 }
 
 impl ResolvedTrigger {
-    /// Whether its selectors mean the same nodes throughout a run, unlike a role such as `primary`.
+    /// Whether the trigger's selectors mean the same nodes throughout a run, unlike a role such as
+    /// `primary`.
     fn has_fixed_nodes(&self, node_count: u8) -> bool {
         self.node.iter().chain(&self.peer).all(|selector| selector.fixed(node_count).is_some())
     }

@@ -63,7 +63,7 @@ pub struct SwarmConfig<'a> {
 /// A frequent event that steps can wait for.
 #[derive(Clone, Copy, Debug)]
 pub struct TriggerTemplate<'a> {
-    /// Its weight among the others.
+    /// The template's weight among the others.
     pub weight: u32,
     /// The kind of event.
     pub moment: WorldEventName,

@@ -79,9 +79,9 @@ impl StateId {
 pub struct Visit {
     /// The abstract state.
     pub state: StateId,
-    /// The server that has reached it.
+    /// The server that has reached the state.
     pub server: NodeIndex,
-    /// The time of its step.
+    /// The time of the step in which the state was reached.
     pub at: Time,
     /// The number of events up to that step.
     pub events: u64,
@@ -92,7 +92,7 @@ pub struct Visit {
 pub struct Visits {
     /// The states that the run has reached while faults could happen, in their order.
     pub under_faults: Vec<Visit>,
-    /// The states that it has reached only afterwards.
+    /// The states that the run has reached only after the faults had stopped.
     pub in_recovery: Vec<StateId>,
     /// The index of each step of the scenario that has begun, and the time.
     pub begun: Vec<(usize, Time)>,
@@ -119,11 +119,11 @@ impl Server {
 struct Step {
     input: u64,
     sender: Option<NodeIndex>,
-    /// A bit for each kind of message that it has sent.
+    /// A bit for each kind of message that the node has sent.
     messages: u64,
-    /// A bit for each zone of its disk to which it has written.
+    /// A bit for each zone of the node's disk to which the node has written.
     writes: u64,
-    /// A bit for each kind of event that it has reported.
+    /// A bit for each kind of event that the node has reported.
     events: u64,
     /// Tells events of one kind apart, such as the reasons for ignoring a message.
     detail: u64,

@@ -32,7 +32,7 @@ pub enum Runs {
     Unsuspected,
     /// The [trials](Controls::is_trial) that shrink and explain a failure.
     Trials,
-    /// All of them, including the first boot and the runs that write a report.
+    /// All runs, including the first boot and the runs that write a report.
     All,
 }
 

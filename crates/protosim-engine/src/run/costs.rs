@@ -33,7 +33,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// Its name in reports.
+    /// The purpose's name in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

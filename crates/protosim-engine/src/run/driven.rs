@@ -96,9 +96,9 @@ pub struct Totals {
 /// The operations that a client must request.
 #[derive(Clone, Copy, Debug)]
 pub struct Work<'a, O> {
-    /// The number of its next operation.
+    /// The number of the client's next operation.
     pub next: u32,
-    /// The number after its last operation.
+    /// The number after the client's last operation.
     pub until: u32,
     /// The operations that steps request.
     pub listed: &'a [O],

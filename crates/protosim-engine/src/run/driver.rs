@@ -46,17 +46,17 @@ pub enum Ended {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StepState {
-    /// Its trigger has not happened yet.
+    /// The step's trigger has not happened yet.
     Waiting,
     Done,
-    /// Its trigger has happened, but the fault had no effect.
+    /// The step's trigger has happened, but the fault had no effect.
     Skipped(Skipped),
 }
 
 /// The work of a client.
 #[derive(Clone, Debug)]
 struct Assignment<O> {
-    /// The number after its last operation.
+    /// The number after the client's last operation.
     until: u32,
     /// The operations that steps request. They follow the client's share of the workload.
     listed: Vec<O>,
@@ -90,7 +90,7 @@ pub struct Progress<O> {
     /// The active faults.
     pub injector: Injector,
     scheduler: Scheduler,
-    /// By step: its active fault.
+    /// The active fault of each step.
     active: Vec<Option<FaultId>>,
     steps: Vec<StepState>,
     faults: FaultCounts,

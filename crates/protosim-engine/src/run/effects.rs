@@ -48,9 +48,9 @@ pub struct Effects {
 /// The entries of a *lap* that have run. A lap tries each fault of the systematic searches once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LapProgress {
-    /// The number of its entries. Each takes one run.
+    /// The number of the lap's entries. Each takes one run.
     pub length: u64,
-    /// The positions of those that have run, from 0.
+    /// The positions of the lap's entries that have run, from 0.
     pub done: BTreeSet<u64>,
 }
 

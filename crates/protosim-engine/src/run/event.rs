@@ -30,12 +30,12 @@ pub enum Relevance {
         /// The number of the operation, such as its position in the log.
         operation: u64,
     },
-    /// It changes the course of the run, such as the election of a leader.
+    /// The message or event changes the course of the run, such as the election of a leader.
     Turn,
-    /// It may explain something, such as a warning in a log.
+    /// The message or event may explain something, such as a warning in a log.
     Hint,
     /// Ordinary traffic, which explains nothing by itself.
     Routine,
-    /// It only opens, confirms or closes a connection.
+    /// The message or event only opens, confirms or closes a connection.
     Transport,
 }

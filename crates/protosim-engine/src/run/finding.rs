@@ -67,7 +67,7 @@ pub struct Finding {
     pub place: String,
     /// The headline and the evidence.
     pub message: Description,
-    /// When it was found.
+    /// When the violation was found.
     pub at: Time,
 }
 

@@ -29,9 +29,9 @@ pub struct History<G: Operations> {
 
 #[derive(Debug)]
 struct Client {
-    /// Its current process in the history.
+    /// The client's current process in the history.
     process: u64,
-    /// The index of its unanswered operation.
+    /// The index of the client's unanswered operation.
     open: Option<usize>,
 }
 
@@ -49,9 +49,9 @@ struct Entry<G: Operations> {
 pub struct Described {
     /// The client.
     pub node: NodeIndex,
-    /// When it was requested.
+    /// When the operation was requested.
     pub call: Time,
-    /// When it was answered.
+    /// When the operation was answered.
     pub returned: Option<Time>,
     /// What the client requested, as a trace shows it.
     pub operation: String,

@@ -24,7 +24,7 @@ pub trait MessageView {
     /// The query, command or reply in it, if it is the packet of a program.
     fn statement(&self) -> Option<String>;
 
-    /// Its role in the explanation of a failure.
+    /// The message's role in the explanation of a failure.
     fn relevance(&self) -> Relevance;
 }
 
@@ -42,7 +42,7 @@ pub struct PacketView<'a> {
 
 /// An event of a node, as its system describes it.
 pub trait EventView {
-    /// Its index among the system's kinds of events.
+    /// The event's index among the system's kinds of events.
     fn kind(&self) -> u8;
 
     /// The text, which follows the name of the node.
@@ -63,7 +63,7 @@ pub trait EventView {
     /// Whether a trace joins consecutive events of this kind into one line.
     fn is_series(&self) -> bool;
 
-    /// Its role in the explanation of a failure.
+    /// The event's role in the explanation of a failure.
     fn relevance(&self) -> Relevance;
 
     /// The effect on a client's request.

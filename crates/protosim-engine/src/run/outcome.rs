@@ -32,7 +32,7 @@ impl Verdict {
         Self::Unknown(Self::UNFINISHED.to_owned())
     }
 
-    /// Whether it is that verdict.
+    /// Whether this is the verdict of a run that was cancelled.
     #[doc(hidden)]
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
@@ -85,9 +85,9 @@ impl Deref for FaultCounts {
 /// A step that did nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unfired {
-    /// Its index in the scenario.
+    /// The step's index in the scenario.
     pub step: usize,
-    /// Why it was skipped. `None` if its trigger never came.
+    /// Why the step was skipped. `None` if its trigger never came.
     pub skipped: Option<Skipped>,
 }
 

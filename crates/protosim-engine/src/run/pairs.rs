@@ -27,11 +27,12 @@ pub enum PairReason {
     Limit,
     /// A test shows that the second request is refused after the first.
     Refusal,
-    /// They use the same rows. One reads without a lock what the other writes, and then writes too.
+    /// The two requests use the same rows. One reads without a lock what the other writes, and then
+    /// writes too.
     UnlockedCheck,
-    /// They use the same rows.
+    /// The two requests use the same rows.
     SameRows,
-    /// They use the same tables.
+    /// The two requests use the same tables.
     SameTables,
     /// The second request only reads rows that the first one writes.
     Reader,
@@ -71,19 +72,20 @@ pub enum PairResult {
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum RouteProgress {
-    /// No run has had it.
+    /// No run has had the route.
     Untried,
-    /// Its request has failed when it was sent again.
+    /// The route's request has failed when it was sent again.
     Failed,
-    /// It has changed no data that is compared.
+    /// The route has changed no data that is compared.
     ChangedNothing,
-    /// No other request could run in the middle of it.
+    /// No other request could run in the middle of the route.
     NeverOverlapped,
     /// The way in which tests use their database has kept a race from being judged.
     NotJudged,
-    /// It has overlapped with a request, but its double click or its best pair was not judged.
+    /// The route has overlapped with a request, but its double click or its best pair was not
+    /// judged.
     PartlyRaced,
-    /// Its double click and its most promising pair were judged.
+    /// The route's double click and its most promising pair were judged.
     Raced,
 }
 

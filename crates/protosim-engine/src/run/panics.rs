@@ -34,7 +34,7 @@ struct ActiveRun {
 /// The last panic of a run. The default hook has not printed it.
 #[derive(Debug)]
 struct Panicked {
-    /// Its location, if that is in the code under test.
+    /// The panic's location, if that is in the code under test.
     location: Option<String>,
     text: String,
     backtrace: Backtrace,

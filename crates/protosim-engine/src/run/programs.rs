@@ -21,15 +21,15 @@ pub struct ProgramDetails {
     pub booted_at: Option<crate::engine::WallTime>,
     /// How long the machines had been running at time zero. Their wall clocks include this time.
     pub boot: Span,
-    /// The search that has drawn its scenario.
+    /// The search that has drawn the run's scenario.
     pub search: String,
     /// For the signature of each finding, the purpose of the runs that have revealed it.
     pub found_by: BTreeMap<u64, super::Purpose>,
-    /// What its faults have hit.
+    /// What the run's faults have hit.
     pub effects: Effects,
     /// What did not vary, and what was excused.
     pub reservations: super::Reservations,
-    /// How much of the planned load it had.
+    /// How much of the planned load the run had.
     pub requests: RequestCounts,
     /// Further results, whose type only the system and the commands built on it know.
     pub extension: Arc<dyn Any + Send + Sync>,
@@ -69,9 +69,9 @@ pub struct LostWrite {
 pub struct RequestCounts {
     /// How many the scenarios asked for.
     pub planned: u64,
-    /// How many of them began. The others are dropped when the fault phase ends.
+    /// How many of the planned requests began. The others are dropped when the fault phase ends.
     pub sent: u64,
-    /// Whether a run has dropped more of them than its user would expect.
+    /// Whether a run has dropped more requests than its user would expect.
     pub falls_short: bool,
 }
 
@@ -86,11 +86,11 @@ impl std::ops::AddAssign for RequestCounts {
 /// A property, and its result in one run.
 #[derive(Clone, Debug, Serialize)]
 pub struct PropertyResult {
-    /// Its name, as in a finding.
+    /// The property's name, as in a finding.
     pub name: String,
-    /// What it demands, or how it was violated.
+    /// What the property demands, or how it was violated.
     pub text: String,
-    /// Its result.
+    /// The property's result.
     pub status: PropertyStatus,
 }
 
@@ -98,21 +98,21 @@ pub struct PropertyResult {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PropertyStatus {
-    /// The run has a finding about it.
+    /// The run has a finding about the property.
     Violated,
-    /// It held for as long as the run lasted.
+    /// The property held for as long as the run lasted.
     Held,
-    /// The run has not checked it, or not completely.
+    /// The run has not checked the property, or not completely.
     Undecided,
 }
 
 /// A program that runs on a machine.
 #[derive(Clone, Copy, Debug)]
 pub struct RunningProgram<'a> {
-    /// Distinguishes it from the other programs since the machine's boot.
+    /// Distinguishes this program from the other programs since the machine's boot.
     pub id: u32,
-    /// Its short name.
+    /// The program's short name.
     pub name: &'a str,
-    /// Its command line.
+    /// The program's command line.
     pub arguments: &'a [String],
 }

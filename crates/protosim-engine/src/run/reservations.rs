@@ -26,7 +26,7 @@ pub struct Excuse {
     pub event: String,
     /// The circumstances, such as `with code 0, after a reset`.
     pub detail: String,
-    /// How often it has happened.
+    /// How often the event has happened.
     pub times: u64,
 }
 

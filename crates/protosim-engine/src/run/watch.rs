@@ -29,7 +29,7 @@ pub struct Watch<G: Operations> {
     listener: Option<Box<dyn Listener>>,
     /// Whether the history is recorded.
     has_history: bool,
-    /// It exists once a run with a listener has begun.
+    /// The clients' history, which exists once a run with a listener has begun.
     history: Option<History<G>>,
 }
 

@@ -376,7 +376,7 @@ fn selectors_in(path: &Path, fault: &Fault) -> Vec<(Path, Selector)> {
 /// A JSON value that is neither an object nor an array.
 struct Leaf<'a> {
     path: Path,
-    /// The name of its field. Empty for an item of an array.
+    /// The name of the value's field. Empty for an item of an array.
     name: &'a str,
     value: &'a Value,
 }

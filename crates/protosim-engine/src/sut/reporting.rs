@@ -106,7 +106,7 @@ impl ExplanationStyle {
 /// An option of `replay`.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplayOption {
-    /// The key of its command in a record, such as `logs`.
+    /// The key of the option's command in a record, such as `logs`.
     pub label: &'static str,
     /// The option and its value, such as `--logs -`.
     pub arguments: &'static str,

@@ -39,7 +39,7 @@ struct Call {
     frame: Frame,
     /// The receiver, if the function is a method.
     first_argument: Option<u64>,
-    /// The addresses of its local variables. An inlined call has none.
+    /// The addresses of the call's local variables. An inlined call has none.
     locals: Option<Range<u64>>,
 }
 

@@ -102,7 +102,7 @@ pub fn is_in_go_library(function: &str) -> bool {
 pub struct Goroutine {
     /// Later goroutines tend to have higher IDs.
     pub id: u64,
-    /// Its frames in that code, innermost first.
+    /// The goroutine's frames in code from outside Go's standard library, innermost first.
     pub frames: Vec<Frame>,
 }
 

@@ -89,7 +89,7 @@ pub struct Conclusion<'a> {
     pub(super) results: Results,
     pub(super) directory: &'a Directory,
     pub(super) extension: &'a dyn Extension,
-    /// The options that say how to report them.
+    /// The options that say how to report the results.
     pub args: &'a ConclusionArgs,
     /// Whether these are the results of one slice. `merge` shrinks its failures, and reports them
     /// to the CI system.

@@ -18,7 +18,7 @@ use crate::search::report::Report;
 /// system is only a warning.
 #[derive(Debug)]
 pub struct Directory {
-    /// Its path, which may not exist before the first file is written.
+    /// The directory's path, which may not exist before the first file is written.
     pub path: PathBuf,
     has_warned: Cell<bool>,
 }
@@ -28,7 +28,7 @@ pub struct Directory {
 pub(super) struct SavedFailure {
     /// The directory of the files.
     pub(super) path: PathBuf,
-    /// Writing them takes a second run. This says whether it was equal to the first one.
+    /// Whether the second run, which is needed to write the files, was equal to the first one.
     pub(super) is_reproducible: bool,
 }
 

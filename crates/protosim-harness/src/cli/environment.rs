@@ -17,7 +17,7 @@ use crate::search::artefacts::{self, ENVIRONMENT, FAILURES, RUNS};
 /// How many changes a report shows. An upgrade of the system makes thousands.
 const ROWS_MAX: usize = 12;
 
-/// How many words it shows of one change, such as the new names in a directory.
+/// How many words a report shows of one change, such as the new names in a directory.
 const WORDS_MAX: usize = 8;
 
 /// A line for each difference from the environment in the file `recorded`.

@@ -112,7 +112,7 @@ pub struct OtherProcess<'a> {
     seeds: Range<u64>,
     /// Replaces the scenario that the only seed would draw.
     scenario: Option<&'a Scenario>,
-    /// Its result, once the sweep has reached the first of these seeds.
+    /// The other process's result, once the sweep has reached the first of `seeds`.
     repetition: OnceLock<Repetition>,
     /// The result of a third process, if newer files could explain why the second one differs.
     confirmation: OnceLock<Repetition>,
@@ -122,8 +122,8 @@ pub struct OtherProcess<'a> {
 struct Repetition {
     /// The line of each seed.
     lines: BTreeMap<u64, String>,
-    /// How the files that it saw differ from those of the sweep. `None` if they changed while it
-    /// ran, or if some have come or gone. A difference then proves nothing.
+    /// How the files that the repetition saw differ from those of the sweep. `None` if they changed
+    /// while it ran, or if some have come or gone. A difference then proves nothing.
     files: Option<HostChanges>,
 }
 
@@ -178,7 +178,7 @@ impl<'a> OtherProcess<'a> {
         self.scenario.cloned().unwrap_or_else(|| self.system.draw(seed, &self.settings.of(seed)))
     }
 
-    /// Whether it has delivered a result.
+    /// Whether the other process has delivered a result.
     pub fn has_run(&self) -> bool {
         self.repetition.get().is_some_and(|repetition| !repetition.lines.is_empty())
     }

@@ -169,7 +169,7 @@ impl Subcommand {
         Some((subcommand, arguments))
     }
 
-    /// Its options and help page, to which an executable can add more options.
+    /// The subcommand's options and help page, to which an executable can add more options.
     #[must_use]
     pub fn definition(self, frontend: Frontend) -> Command {
         let command = Command::new(self.name());

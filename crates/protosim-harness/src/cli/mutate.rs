@@ -41,7 +41,7 @@ pub(super) struct MutateRecord {
     kind: &'static str,
     /// The mistake, in words.
     mistake: String,
-    /// Whether the test notices it.
+    /// Whether the test notices the mistake.
     detection: Detection,
     /// The property that the failing run violates.
     property: Option<String>,

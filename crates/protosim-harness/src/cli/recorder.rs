@@ -163,7 +163,7 @@ pub struct Recorder<'a, E: Extension> {
     written: BTreeSet<PathBuf>,
     /// The failures whose directories have only the essential files so far, the oldest first.
     incomplete: Vec<(PathBuf, Scenario, Outcome)>,
-    /// It starts again when the search ends.
+    /// The time budget for reports, which starts again when the search ends.
     budget: ReportBudget,
     /// The first new failure, until another process has replayed it.
     unchecked: Option<Outcome>,

@@ -21,7 +21,7 @@ pub(super) const fn seed_count(seeds: &Seeds) -> Option<u64> {
 }
 
 impl Slice {
-    /// Its part of `whole`. Each seed is in one slice, and the sizes differ by one at most.
+    /// The slice's part of `whole`. Each seed is in one slice, and the sizes differ by one at most.
     ///
     /// # Errors
     ///

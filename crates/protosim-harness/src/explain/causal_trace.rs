@@ -49,7 +49,7 @@ pub(super) struct Entry {
     /// The zones of the writes that began.
     pub(super) writes: Vec<&'static str>,
     pub(super) sent: Vec<Sent>,
-    /// The part of the scenario that it stands for.
+    /// The part of the scenario that the entry stands for.
     pub(super) part: Option<Part>,
 }
 
@@ -107,9 +107,9 @@ pub(super) struct Sent {
     pub(super) kind: &'static str,
     pub(super) text: String,
     pub(super) relevance: Relevance,
-    /// Why it did not arrive.
+    /// Why the packet did not arrive.
     pub(super) dropped: Option<Dropped>,
-    /// The entry in which it arrived first.
+    /// The entry in which the packet arrived first.
     pub(super) arrival: Option<usize>,
     is_late: bool,
 }
@@ -120,7 +120,7 @@ struct Node {
     fields: Fields,
     is_leader: bool,
     is_down: bool,
-    /// The entry that gets its effects: the step of a server, or the request of a client.
+    /// The entry that gets the node's effects: the step of a server, or the request of a client.
     current: Option<usize>,
     /// The last request of a client.
     request: Option<usize>,
@@ -139,7 +139,7 @@ struct OpenWrite {
     token: Token,
     started: Time,
     zone: &'static str,
-    /// The step that began it.
+    /// The step that began the write.
     entry: Option<usize>,
 }
 
@@ -169,7 +169,7 @@ pub(super) struct CausalTrace {
 }
 
 impl Entry {
-    /// Whether it is a step of a node.
+    /// Whether the entry is a step of a node.
     pub(super) const fn is_step(&self) -> bool {
         matches!(self.kind, EntryKind::Packet { .. } | EntryKind::Transport | EntryKind::Input)
     }

@@ -10,13 +10,13 @@ use crate::report::color::Tone;
 /// An event of a run, with its consequences.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
-    /// When it happened.
+    /// When the event happened.
     pub at: Time,
-    /// The node to which it happened. A fault of the network has none.
+    /// The node to which the event happened. A fault of the network has none.
     pub node: Option<NodeIndex>,
     /// A fault, a request, or the input of a server, such as `r1 ← r0 Prepare op3`.
     pub what: String,
-    /// How a terminal highlights it.
+    /// How a terminal highlights the event.
     pub tone: Tone,
     /// What the server did then, such as `commit 2→3` and `sends PrepareOk op3 to r0`.
     pub effects: Vec<String>,

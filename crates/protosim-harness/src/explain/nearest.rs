@@ -28,7 +28,7 @@ const MISSING_EVENTS_MAX: usize = 4;
 /// The nearest passing run.
 #[derive(Debug)]
 pub(super) struct Nearest {
-    /// The index of the fault that it lacks, in the trace of the failing run.
+    /// The index of the fault that the passing run lacks, in the trace of the failing run.
     pub(super) fault: usize,
     /// How long that fault has lasted, if it has a fixed length and is not a crash.
     pub(super) duration: Option<Span>,

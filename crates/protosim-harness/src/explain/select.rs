@@ -57,11 +57,11 @@ mod quota {
 #[derive(Debug)]
 pub(super) struct Subject<'a> {
     finding: &'a Finding,
-    /// Its message as plain text.
+    /// The finding's message as plain text.
     text: String,
-    /// The operations that it mentions.
+    /// The operations that the finding mentions.
     operations: BTreeSet<u64>,
-    /// The servers that it mentions.
+    /// The servers that the finding mentions.
     pub(super) servers: NodeSet,
     /// Whether the cluster makes no progress.
     pub(super) is_stuck: bool,

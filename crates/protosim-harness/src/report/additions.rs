@@ -26,9 +26,9 @@ pub struct Additions {
     pub details: Vec<Row>,
     /// The rows about failures at the end of the summary.
     pub results: Vec<Row>,
-    /// The signatures that those rows describe, and that need no row of their own.
+    /// The signatures that the rows of `results` describe, and that need no row of their own.
     pub listed: BTreeSet<u64>,
-    /// The number of warnings in those rows. One warning may have several signatures.
+    /// The number of warnings in the rows of `results`. One warning may have several signatures.
     pub warning_count: u64,
     /// How much of its own plan the command has searched. This replaces the share of the faults.
     pub share: Option<Share>,

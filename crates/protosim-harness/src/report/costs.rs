@@ -16,7 +16,7 @@ use super::summary::Summary;
 pub struct CostsRecord {
     /// The CPU time of the whole command and all its processes, with shrinking and reports.
     cpu_ns: u64,
-    /// The part of it that no purpose explains.
+    /// The part of the CPU time that no purpose explains.
     other_cpu_ns: u64,
     /// Each run counts under one of `boot`, `survey`, `search`, `repeat`, `twin`, `audit`,
     /// `shrink`, `explain` and `discarded`.
@@ -33,7 +33,7 @@ struct Account {
     seeds: Option<u64>,
     #[serde(flatten)]
     cost: Cost,
-    /// The signatures that it has found in their lowest failing seed.
+    /// The signatures that the purpose or search has found in their lowest failing seed.
     first_findings: Vec<String>,
 }
 

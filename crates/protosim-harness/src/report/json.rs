@@ -125,7 +125,7 @@ struct PassingRecord {
     without: String,
     /// The fault that the passing run lacks, written as in `causes`.
     fault: String,
-    /// Its first events that a cluster which waits forever never reaches.
+    /// The passing run's first events that a cluster which waits forever never reaches.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     instead: Vec<String>,
 }
@@ -185,10 +185,10 @@ pub struct FailureRecord {
     seed: u64,
     property: &'static str,
     signature: String,
-    /// What distinguishes its signature from others of that property.
+    /// What distinguishes the failure's signature from others of that property.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     place: String,
-    /// The flags with which `run --seed` repeats it, unless it is a branch.
+    /// The flags with which `run --seed` repeats the failure, unless it is a branch.
     flags: String,
     /// Whether the run is a branch of the seed, which only the scenario in its directory repeats.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -217,7 +217,7 @@ pub struct FindingRecord {
     #[serde(flatten)]
     #[schemars(skip)]
     pub additions: Fields,
-    /// Whether it is only a warning, because `--fail-on` leaves out its class.
+    /// Whether the finding is only a warning, because `--fail-on` leaves out its class.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "is_some")]
     #[schemars(with = "bool")]
     pub warning: Option<String>,
@@ -329,7 +329,7 @@ pub struct SweepRecord {
     /// Seeds that were planned and not run.
     missing: Vec<String>,
     faults: BTreeMap<&'static str, u64>,
-    /// What those faults have hit, if real programs have run.
+    /// What the injected faults have hit, if real programs have run.
     #[serde(default, skip_serializing_if = "Effects::is_empty")]
     effects: Effects,
     /// The fields that the command adds.

@@ -129,7 +129,7 @@ struct NodeRecord {
     up: bool,
     /// The interesting parts of a server's state.
     state: BTreeMap<&'static str, String>,
-    /// What it has begun and not ended: a request of a client, or writes.
+    /// What the node has begun and not ended: a request of a client, or writes.
     open: Vec<String>,
 }
 
@@ -140,7 +140,7 @@ struct PacketRecord {
     to: String,
     message: String,
     sent_ns: u64,
-    /// When it arrives, if a fault delays it.
+    /// When the packet arrives, if a fault delays it.
     #[serde(skip_serializing_if = "Option::is_none")]
     arrives_ns: Option<u64>,
 }

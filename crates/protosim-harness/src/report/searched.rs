@@ -19,8 +19,8 @@ use super::effects::{Row, labeled};
 pub enum SearchVerdict {
     /// Nothing has failed, and the search has reached at least half of its tests, routes or faults.
     Pass,
-    /// Nothing has failed, but the search has reached less than half of them, or had no time to
-    /// confirm the probable margins of a suite.
+    /// Nothing has failed, but the search has reached less than half of its tests, routes or
+    /// faults, or had no time to confirm the probable margins of a suite.
     Partial,
     /// There is a new failure.
     Fail,
@@ -87,7 +87,7 @@ pub enum ShareUnit {
 pub struct Share {
     /// What is counted.
     pub unit: ShareUnit,
-    /// How many of them the search has reached.
+    /// How many things of this kind the search has reached.
     pub reached: u64,
     /// How many there are.
     pub total: u64,

@@ -39,7 +39,7 @@ pub struct Failure {
     /// Whether the run is a branch of that seed, which only its scenario repeats.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_branch: bool,
-    /// The number of events of its run.
+    /// The number of events of the failing run.
     pub events: u64,
     /// The violation.
     pub finding: Finding,
@@ -78,7 +78,7 @@ impl Failure {
 pub struct FirstFinding {
     /// The seed.
     pub seed: Seed,
-    /// The search that has drawn its scenario.
+    /// The search that has drawn the seed's scenario.
     pub search: String,
     /// The purpose of the runs that have revealed the finding.
     pub purpose: Purpose,
@@ -99,12 +99,12 @@ pub struct Regressions {
 /// A scenario with another result than expected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unmet {
-    /// Its file.
+    /// The scenario's file.
     pub path: String,
     /// The seed of the run, if it is not that of the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
-    /// Its title: the rule that it shows.
+    /// The scenario's title: the rule that it shows.
     pub title: String,
     /// The first violated property.
     pub property: Option<String>,
@@ -175,7 +175,7 @@ pub struct Summary {
     /// How often each fault was injected.
     #[serde(with = "by_name")]
     pub faults: FaultCounts,
-    /// What those faults have hit, if real programs have run.
+    /// What the injected faults have hit, if real programs have run.
     #[serde(default)]
     pub effects: Effects,
     /// What did not vary and what was excused, if real programs have run.
@@ -356,7 +356,7 @@ impl Summary {
         self.passed > 0 && self.effects.is_vacuous()
     }
 
-    /// Whether it has no seed, or only one without any fault.
+    /// Whether the summary has no seed, or only one without any fault.
     #[must_use]
     pub fn has_tested_nothing(&self) -> bool {
         self.seeds <= 1 && self.faults.iter().all(|count| *count == 0)

@@ -19,7 +19,7 @@ pub const INTERRUPTED: u8 = 130;
 pub struct SweepContext {
     /// The wall time of the sweep.
     pub wall_ns: u64,
-    /// Its CPU time, if the operating system reports it.
+    /// The CPU time of the sweep, if the operating system reports it.
     pub cpu_ns: Option<u64>,
     /// Where the time has gone.
     pub costs: Costs,
@@ -29,7 +29,7 @@ pub struct SweepContext {
     pub regressions: Option<Regressions>,
     /// Whether the sweep was interrupted.
     pub is_interrupted: bool,
-    /// The change of the host's files that has stopped it.
+    /// The change of the host's files that has stopped the sweep.
     pub host_change: Option<String>,
     /// Whether to show all counters.
     pub is_verbose: bool,

@@ -134,7 +134,7 @@ fn fault_counts(faults: &FaultCounts) -> String {
 /// The causes of a failure, and the commands that reproduce it.
 #[derive(Clone, Debug, Default)]
 pub struct FailureContext {
-    /// The events that led to it.
+    /// The events that led to the failure.
     pub explanation: Explanation,
     /// Rows about the cause and its remedy, if the command has established them itself.
     pub cause: Vec<Row>,
@@ -145,7 +145,7 @@ pub struct FailureContext {
 /// A command that reproduces, explains or keeps a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
-    /// Its purpose, in a word or two.
+    /// The command's purpose, in a word or two.
     pub label: &'static str,
     /// The complete command, for records and web pages.
     pub command: String,

@@ -22,10 +22,10 @@ use serde::{Deserialize, Serialize};
 pub struct Expectation {
     /// The nodes. At least one must match the selector.
     pub nodes: Selector,
-    /// Whether they run.
+    /// Whether the selected nodes run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up: Option<bool>,
-    /// Whether they lead.
+    /// Whether the selected nodes lead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<bool>,
     /// The inspected fields of servers, such as `{"term": 3}`.

@@ -142,7 +142,7 @@ pub struct Explored {
 pub struct Stage {
     /// The number of faults.
     pub faults: u32,
-    /// What they hit.
+    /// What the faults hit.
     pub target: Target,
 }
 

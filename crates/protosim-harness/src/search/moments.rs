@@ -48,7 +48,7 @@ pub(super) struct FaultPoint {
 pub(super) struct CrashPoint {
     pub(super) at: Time,
     pub(super) node: NodeIndex,
-    /// Its description, such as ``after `rename` of /data/log``.
+    /// The crash point's description, such as ``after `rename` of /data/log``.
     pub(super) words: Arc<str>,
     /// The number of the node's crash points with these words, up to this one.
     pub(super) nth: u32,
@@ -126,7 +126,7 @@ pub(super) struct Moments {
     by_name: BTreeMap<PacketName, usize>,
     fault_points: Vec<FaultPoint>,
     pub(super) crash_points: Vec<CrashPoint>,
-    /// Counting their states is costly, so they are recorded only if this is `Some`.
+    /// Power cuts are recorded only if this is `Some`, because counting their states is costly.
     pub(super) power_cuts: Option<Vec<PowerCut>>,
     have_faults_stopped: bool,
 }

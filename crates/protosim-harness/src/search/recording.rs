@@ -20,7 +20,7 @@ const HEADER_PREFIX: &str = "events.hash, format ";
 /// A recorded event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EventHash {
-    /// Its time.
+    /// The time of the event.
     pub at: Time,
     /// The hash of the run up to the next event.
     pub hash: u64,

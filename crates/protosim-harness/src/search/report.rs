@@ -108,7 +108,7 @@ pub struct Report<'a> {
     launcher: &'a dyn Launcher,
     /// The scenario.
     pub scenario: Scenario,
-    /// How it ran.
+    /// How the run went.
     pub outcome: Outcome,
     /// The explanation and the commands.
     pub context: FailureContext,

@@ -16,13 +16,13 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Detection {
-    /// A run failed because of it.
+    /// A run failed because of the mistake.
     Noticed,
-    /// The servers made it, and no run failed because of it.
+    /// The servers made the mistake, and no run failed because of it.
     Missed,
-    /// Other seeds failed with it, but a bug of the code itself explains that too.
+    /// Other seeds failed with the mistake, but a bug of the code itself explains that too.
     Unclear,
-    /// It changed no run.
+    /// The mistake changed no run.
     NoEffect,
 }
 
@@ -33,11 +33,11 @@ pub struct Tried {
     pub mutation: Mutation,
     /// The mistake in words.
     pub mistake: String,
-    /// Whether the test notices it.
+    /// Whether the test notices the mistake.
     pub detection: Detection,
     /// The seeds that ran.
     pub runs: u64,
-    /// How many of them it changed.
+    /// How many of the runs the mistake changed.
     pub changed: u64,
     /// A run that fails only with the mistake, if the test notices it.
     pub failure: Option<Outcome>,
@@ -72,7 +72,7 @@ impl Tried {
 pub struct Review {
     /// The number of seeds.
     pub seeds: u64,
-    /// How many of them fail without a mistake, and the command that shows the first one.
+    /// How many seeds fail without a mistake, and the command that shows the first one.
     pub failing: Option<(u64, String)>,
     /// The mistakes.
     pub tried: Vec<Tried>,

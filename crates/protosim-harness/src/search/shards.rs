@@ -43,7 +43,8 @@ pub struct Shard {
     pub seeds: Range<u64>,
     /// The seeds of all shards of the sweep.
     pub whole: Range<u64>,
-    /// Set if its command has shared out the work by itself. Its seeds are then not consecutive.
+    /// Set if the shard's command has shared out the work by itself. Its seeds are then not
+    /// consecutive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<Slice>,
     /// Whether the shard ended by itself: after its last seed, by its time, or by its failures.
@@ -52,7 +53,7 @@ pub struct Shard {
     pub wall_ns: u64,
     /// The CPU time, in nanoseconds. Zero if the system does not report it.
     pub cpu_ns: u64,
-    /// What its runs have cost, if the system measures that.
+    /// What the shard's runs have cost, if the system measures that.
     #[serde(default, skip_serializing_if = "Costs::is_empty")]
     pub costs: Costs,
     /// The result of the regressions. Only the first shard replays them.
@@ -74,7 +75,7 @@ pub struct Shard {
 /// One machine's share of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Slice {
-    /// Its number, starting at 1.
+    /// The slice's number, starting at 1.
     pub index: u64,
     /// The number of slices.
     pub total: u64,

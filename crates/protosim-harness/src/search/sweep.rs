@@ -36,7 +36,7 @@ pub struct SweepPlan<'a> {
     pub jobs: usize,
     /// The sweep ends with this many failing seeds.
     pub failures_max: u64,
-    /// But failures do not end it before this seed.
+    /// Failures do not end the sweep before this seed, even if `failures_max` is reached.
     pub runs_up_to: u64,
     /// A seed does not count as failing if all its findings are known.
     pub known: &'a Known,

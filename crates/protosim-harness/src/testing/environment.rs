@@ -39,7 +39,7 @@ pub(super) struct Environment {
 pub(super) enum Selection {
     /// A single seed.
     Seed(Seed),
-    /// These seeds.
+    /// A range of seeds.
     Seeds(Range<u64>),
     /// As many seeds as the test has, from this one on.
     From(u64),

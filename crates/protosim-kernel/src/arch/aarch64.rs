@@ -14,7 +14,7 @@ use crate::platform::VDSO_FUNCTIONS;
 
 /// The name of the CPU, as `uname -m` prints it.
 pub const MACHINE: &str = "aarch64";
-/// Its number in the header of an executable.
+/// The CPU's number in the header of an executable.
 pub const ELF_MACHINE: u16 = 183;
 /// The length of the instruction `svc`.
 pub(crate) const SYSCALL_SIZE: u64 = 4;

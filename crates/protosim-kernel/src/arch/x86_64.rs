@@ -12,7 +12,7 @@ use crate::platform::ADDRESS_END;
 
 /// The name of the CPU, as `uname -m` prints it.
 pub const MACHINE: &str = "x86_64";
-/// Its number in the header of an executable.
+/// The CPU's number in the header of an executable.
 pub const ELF_MACHINE: u16 = 62;
 /// The length of the instruction `syscall`.
 pub(crate) const SYSCALL_SIZE: u64 = 2;

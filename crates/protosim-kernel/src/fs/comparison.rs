@@ -39,7 +39,7 @@ pub struct Difference {
     pub before: Option<Contents>,
     /// On the later one.
     pub after: Option<Contents>,
-    /// A hash of its later mode, owner and extended attributes, unless those are as before.
+    /// A hash of the path's later mode, owner and extended attributes, unless those are as before.
     pub attributes: Option<u64>,
     /// A hash of the later modification time of a regular file, unless that is as before.
     pub modified: Option<u64>,

@@ -19,7 +19,7 @@ use crate::abi::*;
 /// Only this many files, the most recently changed ones, are singled out. Earlier moments have
 /// covered the others.
 const FILES_MAX: usize = 8;
-/// Only this many of them also lose single blocks.
+/// Only this many of the files that are singled out also lose single blocks.
 const TORN_FILES_MAX: usize = 4;
 /// Beyond this many blocks of a file, or changes of names, an evenly spaced sample is used.
 const SAMPLE_MAX: usize = 16;
@@ -56,7 +56,7 @@ impl Landed {
 pub struct LostContents {
     /// Identifies the file across renames.
     pub inode: u64,
-    /// Its path before the power loss.
+    /// The file's path before the power loss.
     pub path: String,
     /// What is left.
     pub landed: Landed,
@@ -79,7 +79,7 @@ impl CrashState {
         self.files.iter().any(|file| !matches!(file.landed, Landed::Nothing | Landed::Size))
     }
 
-    /// Whether it loses one whole block of a file, and nothing else.
+    /// Whether the crash state loses one whole block of a file, and nothing else.
     #[must_use]
     pub fn lacks_one_block(&self) -> bool {
         let [LostContents { landed, .. }] = &self.files[..] else { return false };

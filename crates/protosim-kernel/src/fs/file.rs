@@ -67,9 +67,9 @@ impl Edit {
 /// An edit that is not yet known to be on the disk.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
-    /// Its position among all changes of the machine's contents and names.
+    /// The edit's position among all changes of the machine's contents and names.
     pub(super) sequence: u64,
-    /// The syscall that made it, for reports.
+    /// The syscall that made the edit, for reports.
     pub(super) call: Sysno,
     pub(super) edit: Edit,
 }
@@ -77,9 +77,9 @@ pub(super) struct Change {
 /// The copy of a mapped file in shared memory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mirror {
-    /// Its offset in the machine's shared memory.
+    /// The copy's offset in the machine's shared memory.
     pub(super) region: u64,
-    /// Whether programs can write to it. Then it may be newer than the cache.
+    /// Whether programs can write to the copy. Then it may be newer than the cache.
     pub(super) is_writable: bool,
 }
 
@@ -105,7 +105,7 @@ pub(super) struct File {
     pub(super) blocks: u64,
     /// Counts failed write-backs, like Linux's `errseq_t`.
     pub(super) errors: u64,
-    /// How many of them a call has reported.
+    /// How many of the failed write-backs a call has reported.
     pub(super) reported_errors: u64,
 }
 

@@ -17,14 +17,15 @@ use crate::clock::Nanos;
 /// The use of the files that a machine had when the recording began.
 #[derive(Clone, Debug, Default)]
 pub struct Footprint {
-    /// By their paths at that time. Files that were still on the host are absent.
+    /// The inodes by their paths when the recording began. Files that were still on the host are
+    /// absent.
     inodes: BTreeMap<String, Ino>,
     files: BTreeMap<Ino, Usage>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Usage {
-    /// The wall-clock time of its last change before the recording.
+    /// The wall-clock time of the file's last change before the recording.
     changed: Nanos,
     /// The pages that were read while they still had some of their first bytes.
     read: BTreeSet<u64>,
@@ -32,7 +33,7 @@ struct Usage {
     is_exposed: bool,
     /// The pages that have lost all of their first bytes.
     overwritten: Extents,
-    /// Its paths when the recording ended.
+    /// The file's paths when the recording ended.
     final_paths: Vec<String>,
 }
 

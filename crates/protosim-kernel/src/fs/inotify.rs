@@ -30,7 +30,7 @@ struct Watch {
 /// The state behind one inotify descriptor.
 #[derive(Clone, Debug, Default)]
 struct Instance {
-    /// By their watch descriptors.
+    /// The watches by their watch descriptors.
     watches: BTreeMap<u32, Watch>,
     last_watch: u32,
     /// Each is a `struct inotify_event` with its name.

@@ -38,7 +38,7 @@ impl Link {
 /// What one call has done to names. It reaches the disk as a whole, or not at all.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
-    /// Its position among all changes of the machine's contents and names.
+    /// The operation's position among all changes of the machine's contents and names.
     pub(super) sequence: u64,
     /// On the monotonic clock.
     pub(super) time: Nanos,
@@ -49,12 +49,13 @@ pub(super) struct Operation {
     pub(super) links: Vec<Link>,
     /// Whether the subject gets its first name.
     pub(super) is_creation: bool,
-    /// A directory that it removes.
+    /// A directory that the operation removes.
     removed: Option<Ino>,
-    /// Whether ext4, xfs and btrfs all have it on the disk by now, although POSIX does not say so.
+    /// Whether ext4, xfs and btrfs all have the operation on the disk by now, although POSIX does
+    /// not say so.
     pub(super) is_implied: bool,
-    /// Whether xfs and btrfs have it on the disk, and ext4 will with the next commit of its
-    /// journal.
+    /// Whether xfs and btrfs have the operation on the disk, and ext4 will with the next commit of
+    /// its journal.
     awaits_ext4: bool,
 }
 

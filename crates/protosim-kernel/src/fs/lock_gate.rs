@@ -31,11 +31,11 @@ pub enum LockKind {
 /// How a thread is kept from its lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockHold {
-    /// Its call does not return. SQLite holds a mutex meanwhile, so only other processes can use
-    /// the database.
+    /// The thread's call does not return. SQLite holds a mutex meanwhile, so only other processes
+    /// can use the database.
     Block,
-    /// Its calls fail, as if another process had the lock. With a busy timeout, it sleeps without
-    /// the mutex and tries again, so its fellow threads can overtake it too.
+    /// The thread's calls fail, as if another process had the lock. With a busy timeout, it sleeps
+    /// without the mutex and tries again, so its fellow threads can overtake it too.
     Refuse,
 }
 

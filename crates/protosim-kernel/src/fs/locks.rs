@@ -32,7 +32,7 @@ enum Owner {
     Process(Pid),
     /// The owner of an `F_OFD_` lock.
     File(FileId),
-    /// These locks conflict only with each other.
+    /// The owner of a `flock` lock. Such locks conflict only with each other.
     Flock(FileId),
     /// Another machine that shares the file.
     Remote { machine: Ipv4Addr, is_flock: bool },

@@ -11,7 +11,7 @@ use crate::kernel::Kernel;
 /// A program that keeps inventing names must not fill the memory.
 const MISSES_MAX: usize = 500;
 
-/// A machine has its own version of these, whatever the host has.
+/// A machine has its own version of these directories, whatever the host has.
 const OWN: [&str; 8] = ["/data", "/dev", "/etc", "/home/user", "/proc", "/run", "/sys", "/var/run"];
 
 /// The forks of a machine share the set until one of them adds to it.

@@ -20,11 +20,11 @@ use crate::platform::Platform;
 pub struct Mount {
     /// The absolute path on the machine.
     pub target: String,
-    /// Its initial contents. Without a source, it is an empty directory.
+    /// The mount's initial contents. Without a source, the mount is an empty directory.
     pub source: Option<Source>,
-    /// Where its changes go. They never reach the source.
+    /// Where the mount's changes go. They never reach the source.
     pub storage: Storage,
-    /// Whether programs of this machine cannot change it.
+    /// Whether programs of this machine cannot change the mounted file system.
     pub is_read_only: bool,
 }
 
@@ -33,11 +33,11 @@ pub struct Mount {
 pub enum Storage {
     /// To the disk of the machine.
     Disk,
-    /// To its memory.
+    /// The changes go to the machine's memory.
     Memory {
         /// The capacity in bytes, if there is a limit.
         size: Option<u64>,
-        /// Whether its files can be executed.
+        /// Whether the mount's files can be executed.
         allows_exec: bool,
     },
     /// To this path of a file system that all machines share. It has no faults.
@@ -47,7 +47,7 @@ pub enum Storage {
 /// A mount that has been added.
 #[derive(Clone, Debug)]
 pub(super) struct Mounted {
-    /// The inode at its mount point.
+    /// The inode at the mount point.
     pub(super) top: Ino,
     pub(super) storage: Storage,
 }

@@ -168,9 +168,9 @@ pub(super) fn lookup(call: &mut Call<'_>, path: &[u8], last: LastLink) -> Result
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LastLink {
     Follow,
-    /// It is followed only if a slash comes after it.
+    /// The link is followed only if a slash comes after it.
     Keep,
-    /// It is never followed. The call is about the name, and checks a trailing slash itself.
+    /// The link is never followed. The call is about the name, and checks a trailing slash itself.
     Name,
 }
 
@@ -178,7 +178,7 @@ pub(super) enum LastLink {
 #[derive(Debug)]
 pub(super) struct Lookup {
     pub(super) directory: Node,
-    /// It may be `.` or `..`, and is empty for the root.
+    /// The path's last component. It may be `.` or `..`, and is empty for the root.
     pub(super) name: Vec<u8>,
     /// `None` if the name does not exist.
     pub(super) node: Option<Node>,

@@ -34,7 +34,7 @@ const PHRASES_MAX: usize = 12;
 /// Unsynced changes that a power loss has taken.
 #[derive(Clone, Debug)]
 pub struct Loss {
-    /// Describes them for a report.
+    /// Describes the lost changes for a report.
     pub phrase: String,
     /// The paths that [`Machine::spare`](crate::Machine::spare) needs to prevent this loss.
     pub paths: Vec<String>,
@@ -134,7 +134,7 @@ struct Draws {
     count: usize,
     /// The cut of all sectors, if they share one.
     common: Option<usize>,
-    /// Otherwise, the number of bytes that share one.
+    /// The number of bytes that share one cut, if `common` is `None`.
     unit: u64,
     /// The sectors in this range have this cut instead.
     exception: Option<(Range<u64>, usize)>,

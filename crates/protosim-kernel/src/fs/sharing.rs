@@ -54,7 +54,7 @@ enum Action {
 
 #[derive(Clone, Debug)]
 struct SharedMount {
-    /// The path of the subtree that it shows.
+    /// The path of the subtree that the mount shows.
     prefix: Path,
     /// The local inode at the mount point.
     top: Ino,
@@ -62,7 +62,7 @@ struct SharedMount {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shares {
-    /// By their mount numbers.
+    /// The shared mounts by their mount numbers.
     mounts: BTreeMap<u8, SharedMount>,
     /// The changes that the simulator has not taken yet.
     published: Vec<SharedChange>,

@@ -16,7 +16,7 @@ const ESCAPED_BYTES: u32 = 0x10_fe00;
 /// A file or a directory of the host, of which a machine gets a copy.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// Its absolute path, without symbolic links.
+    /// The source's absolute path, without symbolic links.
     pub path: Arc<str>,
     /// The metadata of the copy, and of all files below it.
     pub metadata: Metadata,
@@ -25,37 +25,37 @@ pub struct Source {
 /// Decides the owners, modes and times of copied files.
 #[derive(Clone, Debug)]
 pub enum Metadata {
-    /// They belong to the user 1000, with the mode 644 or 755, on any computer.
+    /// The files belong to the user 1000, with the mode 644 or 755, on any computer.
     Uniform,
-    /// They keep their owners and modes, as in a bind mount. Their times are uniform, because those
-    /// differ in each checkout.
+    /// The files keep their owners and modes, as in a bind mount. Their times are uniform, because
+    /// those differ in each checkout.
     Host,
-    /// They keep all that their image says. The table is by paths on the host. A file that it lacks
-    /// has the owner of its directory, and also its time unless it is a regular file.
+    /// The files keep all that their image says. The table is by paths on the host. A file that it
+    /// lacks has the owner of its directory, and also its time unless it is a regular file.
     Image(Arc<BTreeMap<String, Attributes>>),
 }
 
 /// The metadata of a file in an image.
 #[derive(Clone, Debug)]
 pub struct Attributes {
-    /// Its owner and its mode.
+    /// The file's owner and mode.
     pub permissions: Permissions,
-    /// Its modification time, in seconds since 1970.
+    /// The file's modification time, in seconds since 1970.
     pub modified: u64,
     /// Whether the empty file on the host stands for a FIFO.
     pub is_fifo: bool,
-    /// Set if it has several names.
+    /// Set if the file has several names.
     pub hard_links: Option<HardLinks>,
-    /// Its extended attributes, by their names.
+    /// The file's extended attributes, by their names.
     pub extended: BTreeMap<String, Vec<u8>>,
 }
 
 /// The owner and the mode of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Permissions {
-    /// Its user and its group.
+    /// The file's user and group.
     pub owner: Owner,
-    /// The lowest 12 bits of its mode.
+    /// The lowest 12 bits of the file's mode.
     pub mode: u32,
 }
 
@@ -65,7 +65,7 @@ pub struct Permissions {
 pub struct HardLinks {
     /// Identifies the file within its image.
     pub id: u32,
-    /// The number of its names.
+    /// The number of the file's names.
     pub count: u32,
 }
 

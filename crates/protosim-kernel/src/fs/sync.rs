@@ -61,9 +61,9 @@ pub(super) struct Flush {
     ino: Ino,
     /// When the disk finishes, on the monotonic clock.
     until: Nanos,
-    /// The last change that it covers. What others write in the meantime stays at risk.
+    /// The last change that the sync covers. What others write in the meantime stays at risk.
     sequence: u64,
-    /// Whether it has reached its last moment.
+    /// Whether the sync has reached its last moment.
     is_ending: bool,
 }
 

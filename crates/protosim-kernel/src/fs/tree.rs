@@ -40,7 +40,7 @@ pub(super) enum Volume {
     },
     /// A `tmpfs`, which a power loss empties. It has a number if it was added as a mount.
     Memory(Option<u8>),
-    /// Programs cannot change it.
+    /// Programs cannot change the volume.
     ReadOnly,
 }
 
@@ -90,7 +90,7 @@ pub(super) struct Inode {
     pub(super) owner: Owner,
     /// The extended attributes, by their names.
     pub(super) attributes: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Programs can set these two times, also to one before 1970.
+    /// The access time. Programs can set it and the modification time, also to one before 1970.
     pub(super) accessed: Timespec,
     pub(super) modified: Timespec,
     /// The times of the last status change and of the creation, since 1970.
@@ -99,20 +99,20 @@ pub(super) struct Inode {
     /// The directory of the latest name.
     pub(super) parent: Ino,
     pub(super) name: Name,
-    /// The key of random decisions about it: a hash of its first path. Unlike the inode number,
-    /// that does not depend on other files.
+    /// The key of random decisions about the inode: a hash of its first path. Unlike the inode
+    /// number, that does not depend on other files.
     pub(super) key: u64,
     /// Counts syncs and failures, so that each has its own draw.
     pub(super) draws: u64,
-    /// Whether a program has changed its contents.
+    /// Whether a program has changed the inode's contents.
     pub(super) is_written: bool,
     /// The number of names in the cache.
     pub(super) links: u32,
     /// The number of names on the disk and in the journal. A power loss can bring these back.
     pub(super) durable_links: u32,
-    /// Its other names in the image, which are separate inodes here, until it changes.
+    /// The file's other names in the image, which are separate inodes here, until the file changes.
     pub(super) image_links: Option<HardLinks>,
-    /// The number of its open files.
+    /// The number of the inode's open files.
     pub(super) opens: u32,
 }
 
@@ -168,7 +168,7 @@ pub(super) struct Tree {
     pub(super) sequence: u64,
     /// The number of pages that all files occupy.
     pub(super) used: u64,
-    /// The share of each `tmpfs` in them, by its mount number.
+    /// The share of each `tmpfs` in the `used` pages, by its mount number.
     pub(super) used_in_memory: BTreeMap<u8, u64>,
     /// The latest inode number.
     last: Ino,

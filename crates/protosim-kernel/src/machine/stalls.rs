@@ -61,7 +61,7 @@ pub struct Census {
     pub has_python: bool,
     /// The first wall times at which they may have read that clock.
     pub clock_readings: Vec<u64>,
-    /// The timeouts with which they have waited.
+    /// The timeouts with which the threads have waited.
     pub timeouts: Timeouts,
 }
 
@@ -89,7 +89,7 @@ impl Census {
 }
 
 impl Timeouts {
-    /// Their lengths in nanoseconds, ascending.
+    /// The lengths of the timeouts in nanoseconds, ascending.
     pub fn lengths(&self) -> impl Iterator<Item = u64> {
         self.0.values().copied()
     }

@@ -9,25 +9,26 @@ use crate::process::usage::{self, ProcessUsage};
 /// How often the programs of a machine have done things whose results can differ between runs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals {
-    /// The threads that they have started.
+    /// The threads that the programs have started.
     pub threads: u64,
-    /// The child processes that they have started.
+    /// The child processes that the programs have started.
     pub processes: u64,
-    /// Their calls of `bind`.
+    /// The programs' calls of `bind`.
     pub binds: u64,
-    /// The datagrams that they have sent, and the TCP segments with data or with the end of a stream.
+    /// The datagrams that the programs have sent, and the TCP segments with data or with the end of
+    /// a stream.
     pub messages: u64,
     /// The number of `messages` that were for a socket on the same machine.
     pub local_messages: u64,
-    /// Their attempts to open a TCP connection to a network that has no route.
+    /// The programs' attempts to open a TCP connection to a network that has no route.
     pub unroutable_connects: u64,
-    /// Their requests for random bytes.
+    /// The programs' requests for random bytes.
     pub entropy_reads: u64,
-    /// Their readings of the wall clock.
+    /// The programs' readings of the wall clock.
     pub clock_reads: u64,
-    /// Their calls of `fsync` and the like that have had to wait for the disk.
+    /// The programs' calls of `fsync` and the like that have had to wait for the disk.
     pub syncs: u64,
-    /// The time for which they have waited in those.
+    /// The time for which the programs have waited in the calls that `syncs` counts.
     pub sync_ns: u64,
 }
 

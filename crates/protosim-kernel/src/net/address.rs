@@ -100,7 +100,8 @@ impl Scope {
         self.contains(other.ip) || other.contains(self.ip)
     }
 
-    /// Of two sockets that could take a packet, the one with the higher rank gets it.
+    /// The scope's rank. Of two sockets that could take a packet, the one with the higher rank gets
+    /// it.
     pub(super) fn rank(self) -> Rank {
         Rank { is_specific: !self.ip.is_unspecified(), is_ipv4: self.ip.is_ipv4() }
     }

@@ -6,7 +6,7 @@ use std::net::SocketAddrV4;
 
 use super::packet::{Body, Control, Packet, Segment, Urgency};
 
-/// Its initial sequence number. Each client has a port of its own, so all can use the same.
+/// A client's initial sequence number. Each client has a port of its own, so all can use the same.
 const TAG: u32 = 1;
 const SEGMENT_MAX: u64 = 32 << 10;
 const WINDOW: u32 = 4 << 20;

@@ -61,9 +61,9 @@ pub(super) enum State {
 struct Retry {
     /// When the wait for an acknowledgement began.
     since: Nanos,
-    /// When it fires next.
+    /// When the timer fires next.
     at: Nanos,
-    /// How often it has fired.
+    /// How often the timer has fired.
     count: u32,
 }
 

@@ -24,7 +24,7 @@ pub struct Header {
 pub enum Transport {
     /// A TCP segment.
     Tcp {
-        /// Its purpose, from which the flags follow.
+        /// The segment's purpose, from which the flags follow.
         control: Control,
         /// The sequence number.
         sequence: u32,

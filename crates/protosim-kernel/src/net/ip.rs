@@ -37,7 +37,7 @@ struct Looped {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Layer {
-    /// It is empty between syscalls.
+    /// The packets that the machine has sent to itself. The queue is empty between syscalls.
     looped: VecDeque<Looped>,
     /// Whether [`deliver_looped`] is running.
     is_delivering: bool,

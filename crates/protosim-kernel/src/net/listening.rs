@@ -11,13 +11,13 @@ use crate::kernel::Kernel;
 /// A socket that accepts connections.
 #[derive(Clone, Debug)]
 pub struct Listener {
-    /// The oldest process that has it open.
+    /// The oldest process that has the socket open.
     pub pid: u32,
     /// The path of that process's executable.
     pub program: String,
-    /// Its effective user and group.
+    /// The effective user and group of the process `pid`.
     pub owner: Owner,
-    /// Where a program on the same machine can connect to it.
+    /// Where a program on the same machine can connect to the socket.
     pub address: ListenAddress,
 }
 

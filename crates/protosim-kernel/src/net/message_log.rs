@@ -17,20 +17,20 @@ const PREVIEW_BYTES: usize = 48;
 /// What has become of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// No fault has touched it.
+    /// No fault has touched the message.
     Prompt,
-    /// It was held back for this many nanoseconds.
+    /// The message was held back for this many nanoseconds.
     Late(u64),
-    /// It has never arrived, because of this fault.
+    /// The message has never arrived, because of this fault.
     Lost(NetworkFaultKind),
 }
 
 /// A datagram, or what a TCP socket has sent at once.
 #[derive(Clone, Copy, Debug)]
 pub struct LoggedMessage {
-    /// The number of messages before it. A gap shows that some are missing.
+    /// The number of messages before this one. A gap shows that some are missing.
     pub index: u64,
-    /// When it was sent, on the monotonic clock.
+    /// When the message was sent, on the monotonic clock.
     pub at: u64,
     /// The sender, as programs see it.
     pub from: SocketAddr,
@@ -38,15 +38,15 @@ pub struct LoggedMessage {
     pub to: SocketAddr,
     /// Whether the sender has opened the connection. `None` for a datagram.
     pub is_from_client: Option<bool>,
-    /// The number of its bytes. Without any, a message on a connection ends its stream.
+    /// The number of the message's bytes. Without any, a message on a connection ends its stream.
     pub size: usize,
-    /// Whether it was late or lost.
+    /// Whether the message was late or lost.
     pub fate: Fate,
     start: [u8; PREVIEW_BYTES],
 }
 
 impl LoggedMessage {
-    /// Its first bytes.
+    /// The message's first bytes.
     #[must_use]
     pub fn preview(&self) -> &[u8] {
         &self.start[..self.size.min(PREVIEW_BYTES)]
@@ -57,7 +57,7 @@ impl LoggedMessage {
 pub(crate) struct MessageLog {
     count: u64,
     around_fault: Vec<LoggedMessage>,
-    /// How many further messages belong to those.
+    /// How many further messages belong in `around_fault`.
     room: usize,
     latest: VecDeque<LoggedMessage>,
 }

@@ -34,7 +34,8 @@ const RTM_GETROUTE: u16 = 26;
 #[derive(Clone, Debug)]
 pub(super) struct Socket {
     pub(super) common: Common,
-    /// Its netlink address, which defaults to the process ID. Zero until it is bound.
+    /// The socket's netlink address, which defaults to the process ID. Zero until the socket is
+    /// bound.
     pub(super) port: u32,
     /// The datagrams that the program has not received yet.
     answers: VecDeque<Vec<u8>>,

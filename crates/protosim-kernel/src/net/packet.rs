@@ -108,9 +108,9 @@ pub enum Control {
 pub(super) enum Urgency {
     #[default]
     None,
-    /// It holds back small segments until then.
+    /// The sender holds back small segments until the acknowledgement arrives.
     Nagle,
-    /// It runs out of room, or has repeated the segment.
+    /// The sender runs out of room, or has repeated the segment.
     Stalled,
 }
 
@@ -159,13 +159,13 @@ impl Packet {
         Self { from: self.to, to: self.from, ports: (to_port, from_port), body }
     }
 
-    /// Whether it is a TCP segment other than the first one of its connection.
+    /// Whether the packet is a TCP segment other than the first one of its connection.
     #[must_use]
     pub fn continues_connection(&self) -> bool {
         matches!(&self.body, Body::Segment(segment) if segment.control != Control::Syn)
     }
 
-    /// Whether it aborts or refuses a TCP connection.
+    /// Whether the packet aborts or refuses a TCP connection.
     #[must_use]
     pub fn is_reset(&self) -> bool {
         matches!(&self.body, Body::Segment(segment) if segment.control == Control::Reset)

@@ -23,7 +23,7 @@ pub(crate) const CAPACITY_MAX: u64 = 1 << 20;
 /// The readers or the writers of a pipe.
 #[derive(Clone, Copy, Debug, Default)]
 struct Side {
-    /// The number of its ends that are open now.
+    /// The number of this side's ends that are open now.
     open: u32,
     /// Includes the closed ones, so that a blocked `open` notices a partner that has come and gone.
     ever_opened: u32,

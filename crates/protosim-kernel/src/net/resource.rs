@@ -16,7 +16,7 @@ pub enum Resource {
     },
     /// One end of a pipe.
     Pipe {
-        /// Whether it is open for writing.
+        /// Whether this end of the pipe is open for writing.
         is_writer: bool,
         /// The processes that have the other end.
         partners: Vec<u32>,

@@ -67,7 +67,7 @@ pub(super) struct Common {
     /// The pending error (`SO_ERROR`). The next call reports it, once.
     pub(super) error: Option<Errno>,
     pub(super) shutdown: Shutdown,
-    /// These two count the wakeups of readers and writers, for edge-triggered epoll.
+    /// Counts the wakeups of readers, as `write_edges` does for writers, for edge-triggered epoll.
     pub(super) read_edges: u64,
     pub(super) write_edges: u64,
 }

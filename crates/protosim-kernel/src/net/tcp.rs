@@ -45,9 +45,9 @@ pub(super) struct Layer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Owner {
     File,
-    /// It has not been accepted yet.
+    /// The socket has not been accepted yet.
     Listener(Key),
-    /// It has been closed, and lasts as long as its connection.
+    /// The socket has been closed, and lasts as long as its connection.
     Orphan,
 }
 
@@ -76,7 +76,7 @@ pub(super) struct Socket {
     pub(super) connection: Option<Connection>,
     /// Whether `connect` has yet to report its result.
     is_connecting: bool,
-    /// Its entry in [`Layer::timers`].
+    /// The socket's entry in [`Layer::timers`].
     timer: Option<Nanos>,
 }
 

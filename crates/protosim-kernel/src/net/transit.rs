@@ -67,7 +67,8 @@ struct Disruption {
     flow: Flow,
     server_port: u16,
     until: Nanos,
-    /// Its resets wait for the next timer, because the sender's connection is in use when it begins.
+    /// The fault's resets wait for the next timer, because the sender's connection is in use when
+    /// the fault begins.
     must_reset: bool,
 }
 

@@ -39,7 +39,7 @@ struct Datagram {
     from: SocketAddr,
     to: IpAddr,
     bytes: Vec<u8>,
-    /// The TTL and the TOS of its IP header.
+    /// The TTL and the TOS of the datagram's IP header.
     marks: Marks,
 }
 
@@ -50,7 +50,7 @@ pub(super) struct Socket {
     /// What the program has asked to bind. Dissolving a connection returns to it.
     bound: SocketAddr,
     pub(super) peer: Option<SocketAddr>,
-    /// The multicast groups that it has joined.
+    /// The multicast groups that the socket has joined.
     groups: BTreeSet<IpAddr>,
     queue: VecDeque<Datagram>,
     /// The bytes that the queue counts against `SO_RCVBUF`, overhead included.

@@ -90,7 +90,7 @@ pub(super) struct Socket {
     pub(super) peer: Option<Peer>,
     listener: Option<Listener>,
     queue: VecDeque<Message>,
-    /// The memory of the messages that it has sent, until they are read.
+    /// The memory of the messages that the socket has sent, until they are read.
     charged: usize,
 }
 

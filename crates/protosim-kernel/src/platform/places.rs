@@ -60,7 +60,7 @@ impl Activation {
         Self::YoungerWaits,
     ];
 
-    /// Its name in scenarios.
+    /// The activation's name in scenarios.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -96,7 +96,7 @@ impl Activation {
 /// A breakpoint with a count, which ends a turn with [`Trap::Reached`](super::Trap::Reached).
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Tripwire {
-    /// Where it is.
+    /// Where the breakpoint is.
     pub place: PlaceId,
     /// The platform counts this down at each visit. The thread stops when it reaches zero.
     pub visits: u64,
@@ -105,7 +105,8 @@ pub struct Tripwire {
 /// The instruction of one stack frame. The numbers must not influence a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Location {
-    /// It belongs to an executable or a library. Only the platform can interpret the number.
+    /// The instruction belongs to an executable or a library. Only the platform can interpret the
+    /// number.
     File(u64),
     /// JIT-compiled code at this address.
     Generated(u64),
@@ -146,13 +147,13 @@ impl fmt::Display for Frame {
 pub struct SurveyedThread {
     /// The number from [`Machine::join_survey`](crate::Machine::join_survey).
     pub machine: u8,
-    /// The ID of its process.
+    /// The ID of the thread's process.
     pub pid: u32,
-    /// Its own ID.
+    /// The thread's own ID.
     pub tid: u32,
-    /// Whether its process has other threads, or has had some during the survey.
+    /// Whether the thread's process has other threads, or has had some during the survey.
     pub has_siblings: bool,
-    /// Its writable mappings of the machine's shared memory, each with its offset there.
+    /// The thread's writable mappings of the machine's shared memory, each with its offset there.
     pub shared: Vec<(Range<u64>, u64)>,
 }
 

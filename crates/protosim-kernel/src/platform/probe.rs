@@ -13,9 +13,9 @@ use std::ops::Range;
 pub struct Access {
     /// The addresses.
     pub range: Range<u64>,
-    /// Whether they are read.
+    /// Whether the addresses are read.
     pub reads: bool,
-    /// Whether they are written.
+    /// Whether the addresses are written.
     pub writes: bool,
 }
 

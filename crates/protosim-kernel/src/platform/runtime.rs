@@ -3,7 +3,7 @@
 /// A runtime whose threads cannot be reordered with breakpoints in the user's machine code alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Runtime {
-    /// It runs many goroutines on a few threads.
+    /// Go's runtime, which runs many goroutines on a few threads.
     Go {
         /// The offset of the flag in a goroutine's descriptor that asks it to yield.
         preempt_flag: u64,

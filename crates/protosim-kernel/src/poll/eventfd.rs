@@ -13,7 +13,7 @@ pub(crate) struct Counter {
     value: u64,
     /// Whether a read takes 1 instead of the whole value.
     is_semaphore: bool,
-    /// These two count successful calls, for edge-triggered epoll.
+    /// Counts successful reads, as `writes` does for writes, for edge-triggered epoll.
     reads: u64,
     writes: u64,
 }

@@ -84,7 +84,7 @@ impl Area {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AddressSpace {
-    /// By their first address.
+    /// The areas by their first address.
     areas: BTreeMap<u64, Area>,
     /// What `brk` has allocated.
     pub(super) heap: Range<u64>,

@@ -139,7 +139,7 @@ impl Credentials {
         group == self.group.file_system || self.groups.contains(&group)
     }
 
-    /// Whether it may do what only the owner of a file may.
+    /// Whether the credentials allow what only the owner of a file may do.
     pub(crate) const fn controls(&self, owner: Owner) -> bool {
         owner.user == self.user.file_system || self.has(CAP_FOWNER)
     }
@@ -150,7 +150,7 @@ impl Credentials {
         self.has(CAP_KILL) || own.contains(&target.user.real) || own.contains(&target.user.saved)
     }
 
-    /// Whether it acts for another user or group than the real one.
+    /// Whether the process acts for another user or group than the real one.
     pub(super) const fn is_elevated(&self) -> bool {
         self.user.real != self.user.effective || self.group.real != self.group.effective
     }

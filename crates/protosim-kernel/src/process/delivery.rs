@@ -44,11 +44,11 @@ impl AlternateStack {
 /// What its pending signals do to a thread.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SignalOutcome {
-    /// It goes on, and no signal is deliverable.
+    /// The thread goes on, and no signal is deliverable.
     NoSignal,
     /// The next signal has this handler, and is still pending.
     Interrupted(Action),
-    /// Its process has stopped or ended.
+    /// The thread's process has stopped or ended.
     Halted,
 }
 

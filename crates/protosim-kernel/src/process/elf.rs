@@ -32,7 +32,7 @@ pub(super) struct Elf {
     pub(super) file: FileId,
     /// Whether the dynamic linker write-protects some of its pages after relocating them.
     pub(super) has_relro: bool,
-    /// Whether it is position-independent, so that the loader chooses its base address.
+    /// Whether the executable is position-independent, so that the loader chooses its base address.
     pub(super) is_relocatable: bool,
     pub(super) entry: u64,
     /// The address of the program headers, for the auxiliary vector.

@@ -23,7 +23,7 @@ pub(super) const CONTINUED: u32 = 0xffff;
 
 /// The bits of a wait status that hold the fatal signal. They are zero after a normal exit.
 pub(super) const SIGNAL_BITS: u32 = 0x7f;
-/// The value of those bits for a process that has only stopped.
+/// The value of the `SIGNAL_BITS` for a process that has only stopped.
 pub(super) const STOPPED: u32 = 0x7f;
 
 pub(super) const fn stopped_status(signal: Signal) -> u32 {

@@ -48,7 +48,7 @@ pub struct Burst {
 pub struct ThreadStep {
     /// What has happened.
     pub action: ThreadAction,
-    /// The global variable that it concerns, if that has a symbol.
+    /// The global variable that the step concerns, if that has a symbol.
     pub variable: Option<String>,
     /// For [`Machine::describe`](crate::Machine::describe).
     pub stack: Vec<Location>,
@@ -59,17 +59,17 @@ pub struct ThreadStep {
 /// What a thread does in a [`ThreadStep`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ThreadAction {
-    /// It reads this value, which is `None` in read-only memory.
+    /// The thread reads this value, which is `None` in read-only memory.
     Reads(Option<u64>),
-    /// It writes memory, and may also read it.
+    /// The thread writes memory, and may also read it.
     Writes,
-    /// It executes any other instruction, usually the call of a function that synchronizes.
+    /// The thread executes any other instruction, usually the call of a function that synchronizes.
     Passes,
-    /// It could go on, but another thread runs.
+    /// The thread could go on, but another thread runs.
     IsPreempted,
-    /// A stall pauses it.
+    /// A stall pauses the thread.
     IsHeld,
-    /// It blocks in the system call with this name.
+    /// The thread blocks in the system call with this name.
     Waits(&'static str),
 }
 

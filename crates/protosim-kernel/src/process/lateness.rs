@@ -95,7 +95,7 @@ pub(crate) struct Lateness {
     held_until: Nanos,
     /// The choices in a row in which more than one thread was ready.
     contests: u32,
-    /// How many more of those follow the order of precedence.
+    /// How many more choices among several ready threads follow the order of precedence.
     ordered_choices: u32,
     streaks: BTreeMap<Pid, Streak>,
     /// The latest poll of each thread that has had a timeout.

@@ -6,15 +6,15 @@ use crate::kernel::Kernel;
 /// A live process of a job.
 #[derive(Clone, Copy, Debug)]
 pub struct Member<'a> {
-    /// Its ID.
+    /// The process ID.
     pub pid: u32,
-    /// The job that it belongs to.
+    /// The job that the process belongs to.
     pub job: Job,
-    /// The path of its executable.
+    /// The path of the process's executable.
     pub program: &'a str,
-    /// The executable that has forked it. Empty for the first process of its job.
+    /// The executable that has forked the process. Empty for the first process of its job.
     pub forked_from: &'a str,
-    /// The monotonic clock at its start.
+    /// The monotonic clock at the process's start.
     pub started: u64,
 }
 

@@ -23,20 +23,20 @@ const KEPT: usize = 3;
 pub struct HeldThread {
     /// Such as ``thread 101 (`worker`)``.
     pub thread: String,
-    /// What it was about to do.
+    /// What the thread was about to do.
     pub at: HeldAt,
-    /// How long it was paused, in nanoseconds.
+    /// How long the thread was paused, in nanoseconds.
     pub span: u64,
     /// For [`Machine::describe`](crate::Machine::describe).
     pub stack: Vec<Location>,
-    /// Its Python frames, innermost first.
+    /// The thread's Python frames, innermost first.
     pub script: Vec<String>,
     /// The threads that ran meanwhile, in the order of their first turns.
     pub others: Vec<Overtaker>,
     tid: Pid,
     /// The end of the hold.
     pub(crate) until: Nanos,
-    /// The memory that its next instruction uses.
+    /// The memory that the thread's next instruction uses.
     operand: Option<Operand>,
 }
 
@@ -45,10 +45,10 @@ pub struct HeldThread {
 pub struct Overtaker {
     /// As [`HeldThread::thread`].
     pub thread: String,
-    /// The calls that it has made on files and sockets, each with the stack of its first use.
+    /// The thread's calls on files and sockets, each with the stack of its first use.
     pub calls: Vec<(&'static str, Vec<Location>)>,
-    /// The old and the new value of its first change of memory that the held thread was about to
-    /// use.
+    /// The old and the new value of this thread's first change of memory that the held thread was
+    /// about to use.
     pub change: Option<(u64, u64)>,
     tid: Pid,
 }

@@ -19,7 +19,7 @@ const TASK_COMM_LEN: usize = 16;
 pub(super) struct Settings {
     /// The signal that the process gets when its parent ends.
     pub(super) death_signal: Option<Signal>,
-    /// Whether it adopts the orphans among its descendants.
+    /// Whether the process adopts the orphans among its descendants.
     pub(super) is_subreaper: bool,
     /// Whether `execve` ignores the set-user-ID and set-group-ID bits.
     pub(super) no_new_privileges: bool,

@@ -33,11 +33,11 @@ const BYSTANDERS_MAX: u32 = 1_000;
 struct ActiveStall {
     stall: Stall,
     tripwire: Tripwire,
-    /// The number of its holds so far.
+    /// The number of the stall's holds so far.
     done: u32,
-    /// The end of its last hold.
+    /// The end of the stall's last hold.
     busy_until: Nanos,
-    /// The goroutines in that hold, each with its process.
+    /// The goroutines in the stall's last hold, each with its process.
     goroutines: Vec<(Pid, u64)>,
     /// How often other goroutines have passed meanwhile.
     bystanders: u32,
@@ -47,7 +47,7 @@ struct ActiveStall {
 #[derive(Clone, Debug)]
 struct Waiter {
     tid: Pid,
-    /// The index of its stall.
+    /// The index of the thread's stall.
     stall: usize,
     since: Nanos,
     operand: Operand,

@@ -23,7 +23,7 @@ pub(super) struct Priority {
     pub(super) policy: u32,
     /// The class and the level of `ioprio_set`.
     io: u32,
-    /// The CPUs that its affinity excludes.
+    /// The CPUs that the affinity excludes.
     excluded_cpus: u64,
 }
 

@@ -73,7 +73,7 @@ const LIMITS: [(&str, &str); RLIM_NLIMITS as usize] = [
 #[derive(Debug)]
 struct Task<'a> {
     kernel: &'a Kernel,
-    /// The number of its directory, which may be that of a thread of `pid`.
+    /// The number of the task's directory, which may be that of a thread of `pid`.
     id: Pid,
     pid: Pid,
     /// Whether times are those of one thread, as they are below `/proc/PID/task`.
@@ -121,7 +121,7 @@ impl Task<'_> {
         children.map(|(pid, _)| format!("{pid} ")).collect()
     }
 
-    /// Its memory at these addresses, or nothing if it is not readable.
+    /// The task's memory at these addresses, or nothing if it is not readable.
     fn read(&self, platform: &mut dyn Platform, range: Range<u64>) -> Vec<u8> {
         let size = range.end - range.start;
         let Some(process) = self.process else { return Vec::new() };

@@ -58,9 +58,9 @@ const UNPREEMPTED: [(&str, &str); 11] = [
 pub(super) struct RuntimeState {
     /// A runtime is recognized only after it has started a thread.
     has_new_thread: bool,
-    /// Whether its files have been compared with [`UNPREEMPTED`].
+    /// Whether the files of the address space have been compared with [`UNPREEMPTED`].
     is_classified: bool,
-    /// Whether one of those files is named after Ruby.
+    /// Whether one of the files of the address space is named after Ruby.
     is_named_ruby: bool,
     driver: Option<Box<Driver>>,
     budget: Budget,
@@ -98,13 +98,13 @@ enum Origin {
 /// How a thread gives way to others after its turn.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Pause {
-    /// It is at the bytecode or the instruction with this key, which is a preemption point.
+    /// The thread is at the bytecode or the instruction with this key, which is a preemption point.
     Point { key: u64 },
-    /// It is held at a bytecode for this long.
+    /// The thread is held at a bytecode for this long.
     Hold(Nanos),
-    /// It seems to spin, and so lets the other threads run.
+    /// The thread seems to spin, and so lets the other threads run.
     Backoff { until: Nanos },
-    /// Its syscall begins this much later.
+    /// The thread's syscall begins this much later.
     LateCall(Nanos),
 }
 
@@ -279,7 +279,7 @@ pub(super) enum Actor {
     /// A thread in an interpreter, whose machine code would mean nothing to a user.
     Script,
     Goroutine(u64),
-    /// It is busy with the internals of a runtime, such as scheduling or compiling.
+    /// The thread is busy with the internals of a runtime, such as scheduling or compiling.
     Runtime,
 }
 

@@ -70,20 +70,20 @@ pub enum Strategy {
 #[derive(Clone, Copy, Debug)]
 struct Point {
     place: PlaceId,
-    /// A hash of its name. Unlike `place`, it may influence a run.
+    /// A hash of the point's name. Unlike `place`, it may influence a run.
     key: u64,
 }
 
 /// Ranks decide only within a class. Earlier classes go first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
-    /// It has lost too many choices.
+    /// The thread has lost too many choices.
     Overdue,
-    /// It is on its way to a point.
+    /// The thread is on its way to a point.
     Approaching,
     #[default]
     Ordinary,
-    /// It is about to end its process, and so all that the other threads could still do.
+    /// The thread is about to end its process, and so all that the other threads could still do.
     Exiting,
 }
 
@@ -92,11 +92,11 @@ enum Class {
 struct Contender {
     class: Class,
     rank: u64,
-    /// The choices in a row in which it was ready, but another thread ran.
+    /// The choices in a row in which the thread was ready, but another thread ran.
     losses: u32,
-    /// The number of its events, by the key of their point or by their syscall.
+    /// The number of the thread's events, by the key of their point or by their syscall.
     visits: BTreeMap<u64, u64>,
-    /// How often it has stopped at each point in the [`PERIOD`] with this index.
+    /// How often the thread has stopped at each point in the [`PERIOD`] with this index.
     stops: Vec<u8>,
     period: u64,
 }

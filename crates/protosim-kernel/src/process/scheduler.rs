@@ -88,7 +88,7 @@ pub(crate) struct Scheduler {
     period: u64,
     /// The number of choices within that period.
     choices: u64,
-    /// Replaces the machine's seed in those choices.
+    /// Replaces the machine's seed in the scheduler's choices.
     pub(crate) seed: Option<Seed>,
     pub(crate) baseline: Baseline,
     /// Present if the switches between threads are recorded: see [`count_switch`].
@@ -226,7 +226,7 @@ impl Thread {
         }
     }
 
-    /// Whether its previous call has only looked for events, or has made no progress.
+    /// Whether the thread's previous call has only looked for events, or has made no progress.
     pub(crate) fn has_just_polled(&self) -> bool {
         self.polls > 0 || table::only_looks(self.repeats.syscall, Ok(1))
     }

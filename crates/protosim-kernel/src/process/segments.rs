@@ -32,7 +32,7 @@ struct Segment {
     key: u32,
     size: u64,
     mode: u32,
-    /// The offset of its bytes in the machine's shared memory.
+    /// The offset of the segment's bytes in the machine's shared memory.
     region: u64,
     creator: Pid,
     owner: Owner,

@@ -64,8 +64,8 @@ impl Signal {
         self.number() >= SIGRTMIN
     }
 
-    /// Whether its default action applies to process 1 too. On Linux, an `abort` there ends in a
-    /// segmentation fault instead, which would only obscure the report.
+    /// Whether the signal's default action applies to process 1 too. On Linux, an `abort` there
+    /// ends in a segmentation fault instead, which would only obscure the report.
     fn ends_init(self) -> bool {
         self == Self::KILL || self.default_effect() == Effect::Crash
     }
@@ -97,7 +97,7 @@ pub(super) enum Effect {
     Ignore,
     Stop,
     Terminate,
-    /// It ends the process, and stands for a bug of the program.
+    /// The signal ends the process, and stands for a bug of the program.
     Crash,
     Handle,
 }
@@ -217,7 +217,8 @@ pub(super) fn first_pending(thread: &Thread, process: &Process, set: SignalSet) 
 }
 
 impl Thread {
-    /// Whether it waits for a signal in `sigtimedwait`, which notes its set as its progress.
+    /// Whether the thread waits for a signal in `sigtimedwait`, which notes its set as its
+    /// progress.
     fn awaits(&self, signal: Signal) -> bool {
         let State::Blocked(blocked) = &self.state else { return false };
         blocked.number == Sysno::rt_sigtimedwait

@@ -16,20 +16,20 @@ use crate::platform::{
 /// A thread of a [`Tracee`].
 #[derive(Clone, Debug)]
 pub struct TracedThread {
-    /// Its name, and the call in which it waits.
+    /// The thread's name, and the call in which it waits.
     pub description: String,
-    /// Its general registers.
+    /// The thread's general registers.
     pub registers: Registers,
-    /// Where its vector registers are saved.
+    /// Where the thread's vector registers are saved.
     vectors: u64,
 }
 
 /// A process between two instructions. It belongs to no machine.
 #[derive(Debug)]
 pub struct Tracee {
-    /// The path of its executable.
+    /// The path of the process's executable.
     pub program: String,
-    /// The auxiliary vector that it has started with.
+    /// The auxiliary vector that the process has started with.
     pub auxiliary: Vec<u8>,
     /// The threads by their IDs.
     pub threads: BTreeMap<u32, TracedThread>,

@@ -30,7 +30,7 @@ pub struct Tracer {
 /// A turn that has happened.
 #[derive(Clone, Debug)]
 pub struct TurnRecord {
-    /// The number of earlier turns of its machine.
+    /// The number of earlier turns of the same machine.
     pub number: u64,
     /// Identifies a program from its start to its end, also across power losses.
     pub space: Space,
@@ -42,7 +42,7 @@ pub struct TurnRecord {
     pub program: Rc<str>,
     /// The address at which the thread has stopped.
     pub end: u64,
-    /// The signal with which the process has crashed after it.
+    /// The signal with which the process has crashed after the turn.
     pub crash: Option<Signal>,
 }
 

@@ -15,17 +15,19 @@ use crate::net::resource::{self, Resource};
 /// The resources of one process.
 #[derive(Clone, Debug)]
 pub struct ProcessUsage {
-    /// Its ID.
+    /// The process ID.
     pub pid: u32,
-    /// The job that it belongs to.
+    /// The job that the process belongs to.
     pub job: Job,
-    /// Whether it has exited, but its parent has not waited for it. It then holds nothing else.
+    /// Whether the process has exited, but its parent has not waited for it. It then holds nothing
+    /// else.
     pub is_zombie: bool,
     /// The serial number and the kind of the open file behind each descriptor.
     pub files: Vec<(u64, FileKind)>,
-    /// The IDs of its threads, each with the monotonic clock at its start.
+    /// The IDs of the process's threads, each with the monotonic clock at its start.
     pub threads: BTreeMap<u32, u64>,
-    /// The size in bytes of its private, writable mappings. Resident sizes would depend on the host.
+    /// The size in bytes of the process's private, writable mappings. Resident sizes would depend
+    /// on the host.
     pub memory: u64,
 }
 

@@ -19,28 +19,28 @@ use crate::poll::Notifier;
 /// A live process.
 #[derive(Clone, Debug)]
 pub struct ProcessStatus {
-    /// Its ID, which is also that of its main thread.
+    /// The process's ID, which is also that of its main thread.
     pub pid: u32,
-    /// The job that it belongs to.
+    /// The job that the process belongs to.
     pub job: Job,
-    /// The path of its executable.
+    /// The path of the process's executable.
     pub program: String,
-    /// The signals for which it has a handler.
+    /// The signals for which the process has a handler.
     pub handled_signals: Vec<Signal>,
-    /// Its open files, by descriptor.
+    /// The process's open files, by descriptor.
     pub files: BTreeMap<u32, Resource>,
-    /// Its threads, oldest first.
+    /// The process's threads, oldest first.
     pub threads: Vec<ThreadStatus>,
 }
 
 /// A live thread.
 #[derive(Clone, Debug)]
 pub struct ThreadStatus {
-    /// Its ID.
+    /// The thread's ID.
     pub tid: u32,
-    /// Its name, as `ps` shows it.
+    /// The thread's name, as `ps` shows it.
     pub name: String,
-    /// `None` if it can run.
+    /// `None` if the thread can run.
     pub call: Option<BlockedCall>,
 }
 
@@ -51,9 +51,9 @@ pub struct BlockedCall {
     pub name: &'static str,
     /// The monotonic clock when the thread made the call.
     pub since: u64,
-    /// Whether it will return even if nothing happens.
+    /// Whether the syscall will return even if nothing happens.
     pub has_timeout: bool,
-    /// What would make it return.
+    /// What would make the syscall return.
     pub target: WaitTarget,
 }
 

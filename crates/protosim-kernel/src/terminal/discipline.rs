@@ -43,7 +43,7 @@ const SIGNAL_KEYS: [(u32, Signal); 3] =
 #[derive(Clone, Copy, Debug)]
 struct Typed {
     byte: u8,
-    /// The columns that its echo occupies, and that erasing it must clear.
+    /// The columns that the byte's echo occupies, and that erasing it must clear.
     width: usize,
 }
 

@@ -45,8 +45,8 @@ pub(super) struct Affinity {
 struct Claim {
     processor: usize,
     rank: u32,
-    /// Its abstract name shows other simulators that this CPU is taken. Unlike a lock file, it
-    /// vanishes with its process.
+    /// The socket's abstract name shows other simulators that this CPU is taken. Unlike a lock
+    /// file, it vanishes with its process.
     _socket: UnixDatagram,
 }
 

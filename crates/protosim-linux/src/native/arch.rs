@@ -42,12 +42,12 @@ impl CpuFeatures {
 /// laid out as in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// It uses memory that may be outside its stack.
+    /// The instruction uses memory that may be outside its thread's stack.
     Access,
     Atomic,
-    /// It calls the function at this offset.
+    /// The instruction calls the function at this offset.
     Call(u64),
-    /// It calls the function whose address is stored at this offset.
+    /// The instruction calls the function whose address is stored at this offset.
     CallThrough(u64),
 }
 

@@ -21,7 +21,7 @@ use super::{arch, migration};
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Counter {
     Needed,
-    /// It is switched off before the next guest runs.
+    /// The counter is switched off before the next guest runs.
     Unneeded,
     Off,
 }

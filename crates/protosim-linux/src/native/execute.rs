@@ -175,7 +175,7 @@ impl Watchdog {
 enum Stepping {
     No,
     Searching(CycleFinder),
-    /// It spins at a breakpoint, and stops after this many steps.
+    /// The thread spins at a breakpoint, and stops after this many steps.
     Stopping(u64),
 }
 

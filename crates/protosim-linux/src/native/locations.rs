@@ -16,7 +16,7 @@ use crate::CodeLocation;
 #[derive(Debug)]
 enum Target {
     Code(CodeLocation),
-    /// The kernel names these itself, to preempt Python and Ruby code.
+    /// The kernel names these bytecode dispatches itself, to preempt Python and Ruby code.
     Bytecodes(Dispatches),
 }
 
@@ -28,7 +28,7 @@ struct Entry {
     searched: usize,
     /// In order.
     positions: Vec<u64>,
-    /// How many of them are known to have their breakpoints.
+    /// How many of the `positions` are known to have their breakpoints.
     armed: usize,
 }
 

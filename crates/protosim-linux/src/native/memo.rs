@@ -39,7 +39,7 @@ const CHECKPOINTS: usize = 16;
 pub(super) struct Memo {
     /// Whether replies and checkpoints are kept in memory.
     is_on: bool,
-    /// While there is one, they go there instead.
+    /// While there is an archive, replies and checkpoints go there instead of into memory.
     pub(super) archive: Option<Archive>,
     replies: Replies,
     /// Stopped processes with their states. The most recently used ones come last.

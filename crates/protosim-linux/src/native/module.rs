@@ -93,7 +93,7 @@ pub(super) struct Module {
     pub(super) program: Arc<Program>,
     /// Whether the program would notice a patch that it needs.
     pub(super) checks_itself: bool,
-    /// The offsets of its sensitive instructions, in order.
+    /// The offsets of the module's sensitive instructions, in order.
     patches: Vec<u64>,
     pub(super) detours: Detours,
     copy: MmapMut,

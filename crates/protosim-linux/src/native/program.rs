@@ -39,7 +39,7 @@ pub(super) trait Contents: AsRef<[u8]> + Send + Sync + 'static {
 impl Contents for Vec<u8> {}
 
 pub(super) struct Program {
-    /// Its path on the host. A file of a simulated disk is named after its hash instead.
+    /// The program's path on the host. A file of a simulated disk is named after its hash instead.
     pub(super) name: String,
     /// The hash of the whole file.
     pub(super) hash: u64,

@@ -62,9 +62,9 @@ struct Step {
 
 #[derive(Clone, Copy, Debug)]
 struct Hashes {
-    /// Of the general registers. It is equal in all runs, and on all hosts.
+    /// The hash of the general registers. It is equal in all runs, and on all hosts.
     registers: u64,
-    /// Of the whole state.
+    /// The hash of the whole state.
     state: u64,
 }
 
@@ -72,7 +72,7 @@ struct Hashes {
 #[derive(Clone, Copy, Debug)]
 struct Period {
     length: usize,
-    /// The number of consecutive steps that have confirmed it.
+    /// The number of consecutive steps that have confirmed the length.
     confirmed: usize,
 }
 
@@ -113,7 +113,7 @@ impl CycleFinder {
         }
     }
 
-    /// Also accepts a loop that executes a spin hint within this many steps.
+    /// Makes the finder also accept a loop that executes a spin hint within this many steps.
     pub(super) fn with_hints(self, hint_steps: usize) -> Self {
         Self { hint_steps, ..self }
     }

@@ -53,20 +53,20 @@ type OnTick<'a> = &'a mut dyn FnMut(&Stub) -> Result<(), Failure>;
 pub(super) struct Stub {
     pub(super) pool: Rc<Pool>,
     pid: Pid,
-    /// The CPU to which it is pinned.
+    /// The CPU to which the stub is pinned.
     processor: Option<usize>,
     /// Keeps this process's mailbox mapped.
     slot: Rc<Slot>,
     /// The queued requests. The guest can overwrite the mailbox, so this is the simulator's copy.
     /// Each has an operation and six arguments.
     requests: Vec<[u64; 7]>,
-    /// The end of their bytes in the mailbox's data.
+    /// The end of the queued requests' bytes in the mailbox's data.
     data_end: usize,
     /// The ticket of the latest batch.
     ticket: u32,
     /// Counts the times that the guest has run.
     pub(super) turns: u64,
-    /// When its memory may be measured again.
+    /// When the stub's memory may be measured again.
     pub(super) next_check: Duration,
     pub(super) code_map: CodeMap,
     pub(super) writes: WriteTracker,

@@ -84,14 +84,14 @@ struct Candidate {
     kind: Kind,
     is_go: bool,
     visits: u8,
-    /// The number of switches at its last visit, and its repeats since then.
+    /// The number of switches at the instruction's last visit, and its repeats since then.
     last_visit: Option<u32>,
     repeats: u8,
     /// The threads or goroutines that have used memory there.
     threads: BTreeSet<u64>,
-    /// The number of switches at which it has lost its breakpoint for good.
+    /// The number of switches at which the instruction has lost its breakpoint for good.
     retired: Option<u32>,
-    /// The machines that have executed it, by their numbers in the survey.
+    /// The machines that have executed the instruction, by their numbers in the survey.
     machines: Vec<u8>,
     sharing: Sharing,
     variables: Vec<usize>,
@@ -103,7 +103,7 @@ struct Word {
     machine: u8,
     /// `None` for memory that processes share.
     process: Option<u32>,
-    /// Its address, or its offset in shared memory, divided by `WORD`.
+    /// The word's address, or its offset in shared memory, divided by `WORD`.
     index: u64,
 }
 
@@ -131,10 +131,10 @@ impl Use {
 #[derive(Debug)]
 struct SurveyedModule {
     origin: Origin,
-    /// Whether its functions have got their initial breakpoints.
+    /// Whether the module's functions have got their initial breakpoints.
     is_covered: bool,
     slots: CallSlots,
-    /// Whether the code at each offset that it calls synchronizes.
+    /// Whether the code at each offset that the module calls synchronizes.
     callees: BTreeMap<u64, bool>,
     /// The functions with a `go` statement that have run.
     spawners: BTreeSet<String>,
@@ -146,7 +146,7 @@ pub(super) struct Surveyor {
     focus: Vec<Pattern>,
     /// The patterns of the focus that no program has matched so far.
     unmatched: Vec<Pattern>,
-    /// By their first positions.
+    /// The modules by their first positions.
     modules: BTreeMap<u64, SurveyedModule>,
     /// By position.
     candidates: BTreeMap<u64, Candidate>,

@@ -18,7 +18,7 @@ use crate::Usage;
 
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    /// Its CPU time is only that of the reaped processes.
+    /// The usage so far. Its CPU time is only that of the reaped processes.
     usage: RefCell<Usage>,
     unreaped: RefCell<BTreeSet<Pid>>,
 }

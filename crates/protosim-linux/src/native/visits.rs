@@ -78,9 +78,9 @@ struct Source {
     lines: BTreeMap<u32, bool>,
     /// The lines at which functions begin.
     starts: BTreeSet<u32>,
-    /// Whether it has a function of a runtime. Only its inlined copies have breakpoints then.
+    /// Whether the file has a function of a runtime. Only its inlined copies have breakpoints then.
     is_runtime: bool,
-    /// Whether one of its functions is in the report.
+    /// Whether one of the file's functions is in the report.
     is_wanted: bool,
 }
 

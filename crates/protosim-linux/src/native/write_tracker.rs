@@ -53,7 +53,7 @@ impl SharedMapping {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct WriteTracker {
     pub(super) mappings: RangeMap<u64, SharedMapping>,
-    /// The parts of those mappings to which the process can really write.
+    /// The parts of the `mappings` to which the process can really write.
     unprotected: RangeMap<u64, SharedMapping>,
     /// The offsets that have become writable since the last [`report`].
     unreported: Vec<Range<u64>>,

@@ -56,11 +56,11 @@ pub(super) struct Entry {
     latest: Option<Version>,
     /// The listing, once a program has asked for it.
     pub(super) names: Option<Vec<String>>,
-    /// Whether a program has looked at it, and not only the simulator.
+    /// Whether a program has looked at the file, and not only the simulator.
     pub(super) is_seen: bool,
     pub(super) is_read: bool,
-    /// Whether it was missing from a directory that had just changed. Linkers and installers delete
-    /// a file before they write it again.
+    /// Whether the file was missing from a directory that had just changed. Linkers and installers
+    /// delete a file before they write it again.
     pub(super) may_be_rebuilding: bool,
     hash: Option<u64>,
 }
@@ -134,8 +134,8 @@ impl Entry {
         entry.description(path) == description
     }
 
-    /// Its value in a [manifest](super::HostView::manifest). It is the same on any computer that has
-    /// the same file.
+    /// The entry's value in a [manifest](super::HostView::manifest). It is the same on any computer
+    /// that has the same file.
     pub(super) fn description(&mut self, path: &str) -> String {
         let mut text = match &self.file {
             None => return "nothing".to_owned(),

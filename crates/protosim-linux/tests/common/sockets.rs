@@ -54,7 +54,7 @@ impl Address {
     }
 }
 
-/// It leaves out ports, which differ between runs.
+/// The output leaves out ports, which differ between runs.
 impl Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.first().map(|family| i32::from(*family)) {

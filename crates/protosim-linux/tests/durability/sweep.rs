@@ -19,7 +19,7 @@ struct Run {
     draws: u64,
     /// The entries that the program has acknowledged or shown. They must stay.
     promised: Vec<String>,
-    /// An entry after those, which may be there or not.
+    /// An entry after the `promised` ones, which may be there or not.
     pending: Option<String>,
     /// The number of crash points until the next fault.
     crash_points: u64,

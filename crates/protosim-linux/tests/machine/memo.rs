@@ -69,7 +69,8 @@ fn project() -> tempfile::TempDir {
     directory
 }
 
-/// Also returns whether the boot has really executed anything.
+/// Boots a machine through the cache, and also returns whether the boot has really executed
+/// anything.
 fn boot(directory: &Path) -> (Host, Machine, Job, bool) {
     let path = directory.to_str().unwrap();
     let boot_cache = Some(BootCache { directory: directory.join("cache"), slow: Duration::ZERO });

@@ -17,9 +17,9 @@ const SCRIBBLE: Token = Token(1);
 /// Counts in its durable value, and tells the others each count that is durable.
 #[derive(Debug, Default)]
 struct Tally {
-    /// Whether it tells a count before the save has ended.
+    /// Whether the server tells a count before the save has ended.
     is_hasty: bool,
-    /// The last count that it has loaded or saved. `None` before the start.
+    /// The last count that the server has loaded or saved. `None` before the start.
     count: Option<u64>,
     /// The highest count that each of the others has told.
     told: BTreeMap<u8, u64>,

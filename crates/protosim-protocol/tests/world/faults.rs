@@ -48,7 +48,7 @@ struct PlanRun {
     plan: Plan,
     scheduler: Scheduler,
     injector: Injector,
-    /// By step: its fault, while it lasts.
+    /// The fault of each step, while it lasts.
     active: Vec<Option<FaultId>>,
     firings: Vec<Firing>,
     /// The last hit of a breakpoint of the test.

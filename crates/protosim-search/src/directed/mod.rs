@@ -47,7 +47,7 @@ pub(crate) struct Directed;
 #[derive(Debug, PartialEq, Eq)]
 struct Stall {
     at: String,
-    /// The visits that pass before it strikes.
+    /// The visits that pass before the stall strikes.
     after: u32,
     span: Span,
     times: u32,

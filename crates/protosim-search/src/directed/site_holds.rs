@@ -32,9 +32,9 @@ const HOLD_PERCENT: u64 = 110;
 /// One of those schedules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SiteHold {
-    /// The index of its site.
+    /// The index of the hold's site.
     pub site: usize,
-    /// The number of its pass, from zero.
+    /// The number of the hold's pass, from zero.
     pub pass: usize,
 }
 

@@ -24,11 +24,11 @@ const LENGTH_PERCENTS: [u64; 4] = [100, 10, 300, 40];
 pub(super) struct Repetition {
     /// The fault.
     pub(super) fault: Fault,
-    /// When it first begins.
+    /// When the fault first begins.
     first: Time,
-    /// How long it lasts each time.
+    /// How long the fault lasts each time.
     pub(super) length: Span,
-    /// The time between its end and its next start.
+    /// The time between the fault's end and its next start.
     pub(super) rest: Span,
 }
 

@@ -87,7 +87,7 @@ pub(super) struct Soak<'a> {
     /// The branch in which the fault goes on.
     pub(super) branch: Branch,
     twin: Branch,
-    /// How often it has occurred there.
+    /// How often the fault has occurred in `branch`.
     pub(super) faults: u64,
     suspects: Vec<Growth>,
 }

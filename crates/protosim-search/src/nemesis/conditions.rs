@@ -74,7 +74,7 @@ impl Theme {
 /// What a seed has drawn before any fault.
 #[derive(Debug)]
 pub(crate) struct Conditions {
-    /// It has no steps, and its links lose nothing.
+    /// The drawn scenario. It has no steps, and its links lose nothing.
     pub(crate) scenario: Scenario,
     /// The scenario's link rates with packet faults included, for a search that wants them. Most
     /// seeds have no packet faults.

@@ -92,12 +92,12 @@ impl Disruption {
         Self::VeryLateReply,
     ];
 
-    /// Whether it begins with the request, and not with the reply.
+    /// Whether the disruption begins with the request, and not with the reply.
     const fn precedes_request(self) -> bool {
         matches!(self, Self::Reset | Self::Outage | Self::BriefOutage | Self::ServerKillAtWork)
     }
 
-    /// Its name in summaries, and the comment of its first step.
+    /// The disruption's name in summaries, and the comment of its first step.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Reset => "reset",

@@ -24,7 +24,7 @@ const ASSUMED_VISITS_MAX: u64 = 256;
 /// A shorter delay seldom outlasts the work of another node.
 const SHORTEST_DELAY: Span = Span::from_us(200);
 
-/// The share of these schedules whose one delay outlasts the timeouts of the test.
+/// Of the schedules with a late node, the share whose one delay outlasts the timeouts of the test.
 const LONG_DELAY_PPM: u32 = 250_000;
 
 const STALLS_MAX: u64 = 3;

@@ -46,8 +46,8 @@ pub(super) const MOMENTS: [Moment; 12] = [
 ];
 
 impl Moment {
-    /// Its first time after the `usual` day, in the format of RFC 3339. `None` if that is after the
-    /// `last` one.
+    /// The moment's first occurrence after the `usual` day, in the format of RFC 3339. `None` if
+    /// that is after the `last` one.
     pub(super) fn next(self, usual: Date, last: Option<Date>) -> Option<String> {
         let mut date = usual.next_day();
         while !self.day.is(date) {

@@ -9,8 +9,9 @@ pub(super) const STREAM: &str = "places";
 /// How many threads a stall at a site of a server holds.
 pub(super) const TIMES: u32 = 24;
 
-/// Between these numbers of visits, a site is drawn the more often the rarer it is. Common code
-/// meets other threads all the time in production, so its races were found long ago.
+/// Between this number of visits and `COMMON_VISITS`, a site is drawn the more often the rarer it
+/// is. Common code meets other threads all the time in production, so its races were found long
+/// ago.
 pub(super) const RARE_VISITS: u32 = 32;
 const COMMON_VISITS: u32 = 512;
 

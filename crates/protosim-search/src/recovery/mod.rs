@@ -12,7 +12,7 @@ use protosim_cluster::search::{Draw, Search};
 
 use crate::nemesis::{Conditions, draw_idle_traffic, offset_wall_clocks};
 
-/// They are random, and have no list.
+/// The number of catch-up scenarios in each lap. They are random, and have no list.
 const CATCH_UPS_PER_LAP: u64 = 6;
 
 #[derive(Debug)]

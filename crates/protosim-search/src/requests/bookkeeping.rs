@@ -23,7 +23,7 @@ const RECORD_STEMS: [&str; 7] =
 pub(crate) struct Bookkeeping {
     /// The shapes of the routine writes.
     routine: BTreeSet<String>,
-    /// The tables to which these add rows.
+    /// The tables to which the routine writes add rows.
     pub(crate) routine_tables: BTreeSet<String>,
     /// The tables to which requests add rows, but which they never read or update.
     logs: BTreeSet<String>,

@@ -17,7 +17,7 @@ const CREDENTIALS: [&str; 6] = ["auth", "cookie", "csrf", "key", "token", "user"
 
 #[derive(Clone, Copy)]
 struct Segment<'a> {
-    /// The number of slashes before it.
+    /// The number of slashes before the segment.
     position: usize,
     text: &'a str,
     is_id: bool,

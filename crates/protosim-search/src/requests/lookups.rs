@@ -21,7 +21,7 @@ pub(super) struct Key {
 
 #[derive(Clone, Debug)]
 struct Lookup {
-    /// As the statement has it.
+    /// The condition, as the statement has it.
     condition: Condition,
     key: Key,
 }

@@ -43,7 +43,8 @@ pub(super) struct Pair<'a> {
     pub(super) reason: PairReason,
     /// Whether the second request probably needs an object that is created after the base.
     is_dependent: bool,
-    /// Whether one of them reads a table and then writes it, while the other writes it too.
+    /// Whether one of the two requests reads a table and then writes it, while the other writes it
+    /// too.
     may_lose_update: bool,
 }
 

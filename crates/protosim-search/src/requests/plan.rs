@@ -57,7 +57,7 @@ pub(crate) struct Plan {
     pub(crate) routes: BTreeSet<String>,
     /// Describes the plan in the summary of a sweep.
     pub(crate) notes: BTreeSet<String>,
-    /// What none of its cases can check.
+    /// What none of the plan's cases can check.
     pub(crate) caveat: Option<&'static str>,
 }
 
@@ -71,7 +71,7 @@ pub(super) enum Role {
 
 /// A recorded request that a case may have.
 pub(super) struct Candidate<'a> {
-    /// Its index among all exchanges.
+    /// The request's index among all exchanges.
     index: usize,
     /// The number of earlier candidates that are no readers.
     pub(super) position: usize,
@@ -82,7 +82,7 @@ pub(super) struct Candidate<'a> {
     pub(super) test: usize,
     pub(super) role: Role,
     pub(super) shape: String,
-    /// `None` if its writes are invisible, as with a server that uses SQLite.
+    /// `None` if the request's writes are invisible, as with a server that uses SQLite.
     pub(super) footprint: Option<Footprint>,
     pub(super) lookups: Lookups,
 }

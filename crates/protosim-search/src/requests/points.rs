@@ -21,7 +21,7 @@ use super::recording::is_sql_write;
 pub(crate) struct Footprint {
     used: BTreeSet<String>,
     written: BTreeSet<String>,
-    /// The tables that it reads without a lock, before a write that no constraint decides.
+    /// The tables that the request reads without a lock, before a write that no constraint decides.
     checked: BTreeSet<String>,
 }
 
@@ -64,7 +64,8 @@ impl Footprint {
         !self.checked.is_disjoint(&other.written)
     }
 
-    /// Whether it also writes the table of that read.
+    /// Whether this request writes a table that it has read without a lock, and that the `other`
+    /// one writes too.
     pub(crate) fn may_overwrite(&self, other: &Self) -> bool {
         self.checked.intersection(&other.written).any(|table| self.written.contains(table))
     }

@@ -44,7 +44,7 @@ struct Race<'a, 'b> {
     alone: [Option<Trial>; 2],
     /// Whether a request has failed in some schedule, although a serial order lets both succeed.
     has_conflicted: bool,
-    /// The tables of records whose differences it has ignored.
+    /// The tables of records whose differences the race has ignored.
     tolerated: RefCell<BTreeSet<String>>,
     /// Whether a schedule could not be judged.
     has_skipped: bool,

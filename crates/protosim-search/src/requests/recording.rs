@@ -36,14 +36,14 @@ pub(crate) enum Server {
 pub(crate) struct Exchange {
     pub(crate) request: Rc<Request>,
     pub(crate) server: Server,
-    /// The name of its test, if a plugin knows it.
+    /// The name of the request's test, if a plugin knows it.
     pub(crate) test: Option<String>,
-    /// When its first byte arrived.
+    /// When the request's first byte arrived.
     pub(crate) began: Time,
     ended: Option<Time>,
     pub(crate) status: Option<u16>,
     pub(crate) statements: Vec<Statement>,
-    /// The SQLite databases of its statements.
+    /// The SQLite databases of the request's statements.
     pub(crate) files: BTreeSet<String>,
 }
 
@@ -66,12 +66,13 @@ impl Exchange {
         self.status.is_some_and(|status| status < 307)
     }
 
-    /// Whether its method promises to change nothing, and its statements keep that promise.
+    /// Whether the request's method promises to change nothing, and its statements keep that
+    /// promise.
     pub(crate) fn is_reader(&self) -> bool {
         self.request.is_safe() && !self.statements.iter().any(is_sql_write)
     }
 
-    /// Whether it seems to have written nothing, like a form that shows an error.
+    /// Whether the request seems to have written nothing, like a form that shows an error.
     pub(crate) fn has_only_read(&self) -> bool {
         self.server == Server::InProcess
             && self.statements.iter().any(|statement| statement.engine != Engine::Redis)

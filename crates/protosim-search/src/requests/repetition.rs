@@ -73,7 +73,7 @@ struct ForkKeeper {
     kept: Vec<Simulation>,
     /// The fork at the latest request, whose shape is not known yet.
     candidate: Option<Simulation>,
-    /// The number of requests that it has seen.
+    /// The number of requests that the fork keeper has seen.
     seen: usize,
     tries: BTreeMap<String, usize>,
     shapes: BTreeSet<String>,

@@ -31,7 +31,7 @@ pub(super) struct BuildDirectory {
 
 /// The result of a build tool that has succeeded.
 pub(super) struct Built {
-    /// The test processes that it has tried to start.
+    /// The test processes that the build tool has tried to start.
     pub(super) processes: Vec<Process>,
     pub(super) output: String,
 }

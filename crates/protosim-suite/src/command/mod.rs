@@ -98,7 +98,7 @@ impl TestCommand {
         Ok(prepared)
     }
 
-    /// Whether its runner can leave out tests, and change the order of the others.
+    /// Whether the command's runner can leave out tests, and change the order of the others.
     pub(crate) const fn can_reorder(&self) -> bool {
         self.suite.native.is_some()
     }

@@ -21,14 +21,14 @@ pub(super) const GUEST_DIRECTORY: &str = "/run/protosim/plugins";
 pub(super) struct Process {
     pub(super) directory: String,
     pub(super) words: Vec<String>,
-    /// The variables that it has in addition to the inherited ones.
+    /// The variables that the process has in addition to the inherited ones.
     pub(super) variables: BTreeMap<String, String>,
-    /// Its package or module, if the names of its tests lack that.
+    /// The process's package or module, if the names of its tests lack that.
     pub(super) label: Option<String>,
     pub(super) harness: Option<Harness>,
     /// The test runners that the command names. The summary needs them if no plugin says hello.
     pub(super) runners: Vec<RunnerVersion>,
-    /// The name of its test, if its runner starts a process for each.
+    /// The name of the process's test, if its runner starts a process for each.
     pub(super) test: Option<String>,
 }
 

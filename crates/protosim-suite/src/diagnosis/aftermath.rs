@@ -54,9 +54,11 @@ pub(super) struct Timing {
 pub(super) enum Aftermath {
     /// No thread has run for this long, unlike in the passing run.
     Stuck(Span),
-    /// Its threads have kept running, and have taken this much longer than in the passing run.
+    /// The run's threads have kept running, and have taken this much longer than in the passing
+    /// run.
     Overdue(Span),
-    /// It has taken no longer, but has failed only this long after the pause.
+    /// The run has taken no longer than the passing one, but has failed only this long after the
+    /// pause.
     Delayed(Span),
 }
 

@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 /// A pause of this share of a margin counts as the same margin.
 const SAME_MARGIN_PERCENT: u64 = 80;
 
-/// These words are in the condition of a test that keeps polling after a pause, until it gives up.
+/// The words that are in the condition of a test that keeps polling after a pause, until it gives
+/// up.
 pub(super) const IN_VAIN: &str = "it then goes on in vain for";
 
 /// The kinds of causes, the most serious first.
@@ -98,7 +99,7 @@ impl CauseClass {
         self <= Self::Unknown
     }
 
-    /// Its name in reports and options.
+    /// The class's name in reports and options.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Crash => "crash",
@@ -152,7 +153,7 @@ impl CauseClass {
 /// The cause of a flaky test. Of two causes of one failure, the lesser one is reported.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Cause {
-    /// Its kind.
+    /// The kind of cause.
     pub(crate) class: CauseClass,
     /// Whether the test passes in the suite's own order. If not, the failure is never a mere
     /// warning.
@@ -160,7 +161,7 @@ pub(crate) struct Cause {
     /// For a margin, the shortest pause that has made the test fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Span>,
-    /// What a run must vary for it, such as `test order` or `time zone`.
+    /// What a run must vary for this cause, such as `test order` or `time zone`.
     pub(crate) needs: BTreeSet<String>,
     /// The test, if the failure belongs to one.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -142,7 +142,7 @@ struct Diagnosis<'a> {
     suite: Vec<String>,
     /// The simplest scenario so far that has the finding.
     best: Scenario,
-    /// Its pause, once an experiment has measured that.
+    /// The pause of the `best` scenario, once an experiment has measured that.
     pause: Span,
     /// The latest experiment with the finding, and the latest one in which the test has passed.
     last_failure: Option<Timing>,
@@ -153,7 +153,7 @@ struct Diagnosis<'a> {
     has_failed_with_short_pause: bool,
     /// Whether the test has failed whenever it ran alone, although with another error.
     fails_alone: bool,
-    /// Whether another seed has made it pass.
+    /// Whether another seed has made the test pass.
     seed_matters: bool,
 }
 

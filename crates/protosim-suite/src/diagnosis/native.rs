@@ -18,7 +18,7 @@ use super::phase::shift_clocks;
 /// A real command reaches its test within this time.
 const STARTUP: Span = Span::from_secs(60);
 
-/// These lead from the usual start to other seasons, and to other times of the day.
+/// Offsets in hours that lead from the usual start to other seasons, and to other times of the day.
 const LATER_HOURS: [u64; 3] = [100 * 24 + 9, 200 * 24 + 14, 320 * 24 + 21];
 
 /// A command must fail in this many runs, each with another seed and other phases of the clocks.

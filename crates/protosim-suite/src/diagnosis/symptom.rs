@@ -47,17 +47,17 @@ const ERROR_CHARS: usize = 120;
 /// How a test has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Symptom {
-    /// One of its assertions or timeouts has failed, or it has only exited with an error.
+    /// One of the test's assertions or timeouts has failed, or it has only exited with an error.
     FailedCheck,
-    /// It has raised an exception that indicates a programming mistake, such as a null pointer, or
-    /// the code under test has raised one that reports no deadline.
+    /// The test has raised an exception that indicates a programming mistake, such as a null
+    /// pointer, or the code under test has raised one that reports no deadline.
     Mistake,
     /// A process has died of a signal, a sanitizer has reported an error, or Go or Rust has
     /// panicked, other than in a check of the test.
     Crash,
-    /// It has never ended.
+    /// The test has never ended.
     Hang,
-    /// It has passed, but has left a thread blocked for good.
+    /// The test has passed, but has left a thread blocked for good.
     Stuck,
 }
 

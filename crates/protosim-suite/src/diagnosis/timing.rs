@@ -57,9 +57,9 @@ pub(crate) fn below_margin(
 
 /// What the holds of a failing scenario do to the test.
 pub(super) enum Effect {
-    /// They need next to no pause, and so only reorder its threads.
+    /// The holds need next to no pause, and so only reorder the test's threads.
     Reordering,
-    /// They fail it for this other cause, such as a margin.
+    /// The holds fail the test for this cause other than reordering, such as a margin.
     Other(Cause),
 }
 

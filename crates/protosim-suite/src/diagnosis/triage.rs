@@ -30,13 +30,14 @@ const SHORTER_PAUSE_PERCENT: u64 = 50;
 pub(crate) struct Candidate {
     pub(crate) failure: Failure,
     pub(crate) test: Option<String>,
-    /// The real time of its run, in nanoseconds.
+    /// The real time of the failure's run, in nanoseconds.
     pub(crate) wall_ns: u64,
-    /// Set if a known margin explains it. It then needs experiments only if it also occurs with its
-    /// holds cut to this share, in percent.
+    /// Set if a known margin explains the failure. It then needs experiments only if it also occurs
+    /// with its holds cut to this share, in percent.
     pub(crate) shorter_holds: Option<u64>,
     exposure: Exposure,
-    /// Whether its run has had many tests that can also run alone. Repeating it would be too slow.
+    /// Whether the failure's run has had many tests that can also run alone. Repeating it would be
+    /// too slow.
     is_whole_suite: bool,
 }
 
@@ -51,13 +52,13 @@ impl Candidate {
 
 /// The result of the experiments on one failure.
 pub(crate) enum Attempt {
-    /// They have found this cause, and a scenario with little else.
+    /// The experiments have found this cause, and a scenario with little else.
     Found(Cause, Box<Scenario>),
-    /// They were not needed, because a known cause explains the failure.
+    /// The experiments were not needed, because a known cause explains the failure.
     Explained,
-    /// They have proven no cause.
+    /// The experiments have proven no cause.
     Inconclusive,
-    /// They have used up their time without proving one.
+    /// The experiments have used up their time without proving a cause.
     TimedOut,
 }
 

@@ -22,13 +22,14 @@ const LENGTH_PERIOD: u64 = 50;
 /// A batch is longer if its tests would otherwise get less than this many times its overhead.
 const OVERHEAD_RATIO: u64 = 4;
 
-/// Even then, it gets at most one in this many seconds.
+/// However high its overhead, a batch gets at most one in this many seconds.
 const LONGEST_PERIOD: u64 = 10;
 
 /// Within this time, a batch also takes tests whose turn is not yet due.
 const MIN_LENGTH: Span = Span::from_ms(300);
 
-/// After that, it takes those that have had up to this many times as much as the first one.
+/// After `MIN_LENGTH`, a batch takes the tests that have had up to this many times as much as the
+/// first one.
 const FAIRNESS_SLACK: u64 = 2;
 
 /// Dates get one in this many seconds. So do the passengers that only need another order.
@@ -55,25 +56,25 @@ pub(super) struct Batches {
 /// A test in a batch.
 #[derive(Clone, Debug)]
 pub(crate) struct Seat {
-    /// Its place in the queue.
+    /// The test's place in the queue.
     pub(crate) index: usize,
     pub(crate) name: String,
     pub(crate) profile: TestProfile,
-    /// Whether it gets the delays of the schedule. Otherwise it is a passenger.
+    /// Whether the test gets the delays of the schedule. Otherwise it is a passenger.
     pub(crate) is_member: bool,
-    /// What its next schedule was before this batch.
+    /// What the test's next schedule was before this batch.
     previous_next: u64,
 }
 
 /// One run of many tests.
 #[derive(Clone, Debug)]
 pub(crate) struct Batch {
-    /// Its last six digits are the number of the schedule.
+    /// The batch's seed. Its last six digits are the number of the schedule.
     pub(crate) seed: Seed,
     pub(crate) seats: Vec<Seat>,
-    /// The number of its special date, if it has one.
+    /// The number of the batch's special date, if it has one.
     pub(crate) date: Option<u64>,
-    /// How long one of its tests may take.
+    /// How long one of the batch's tests may take.
     pub(crate) time_limit: Span,
 }
 
@@ -92,11 +93,11 @@ pub(crate) enum SeatResult<'a> {
     /// The test failed after a pause, and confirming the failure alone may take a while. Until
     /// then, further batches may show a worse failure.
     FailedAfterPause,
-    /// It has reached the time limit.
+    /// The test has reached the time limit.
     Overran,
-    /// It has not run, although the batch has gone on to its end.
+    /// The test has not run, although the batch has gone on to its end.
     LeftOut,
-    /// The batch has ended before it.
+    /// The batch has ended before the test.
     NotReached,
 }
 

@@ -37,13 +37,13 @@ const STALE_WEIGHT_MAX: u64 = 4;
 /// Why a test comes early. Lower ones are first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
-    /// It has failed in an earlier search, or along with other tests.
+    /// The test has failed in an earlier search, or along with other tests.
     Suspect,
-    /// Its file has changed, or code that it seems to test.
+    /// The test's file has changed, or code that it seems to test.
     Changed,
-    /// No earlier search has had it.
+    /// No earlier search has had the test.
     New,
-    /// None of these.
+    /// No other priority applies.
     Normal,
 }
 
@@ -70,43 +70,43 @@ impl Costs {
 pub(crate) struct Entry {
     /// `None` for the whole suite.
     pub(crate) name: Option<String>,
-    /// Whether these are the runs of that test beside one of its neighbors.
+    /// Whether the entry stands for the runs of its test beside one of its neighbors.
     pub(crate) is_pair: bool,
-    /// Its calm run.
+    /// The profile from the test's calm run.
     pub(crate) profile: TestProfile,
-    /// Its rank among the tests that have come equally far.
+    /// The test's rank among the tests that have come equally far.
     pub(crate) priority: Priority,
-    /// The number of its next schedule.
+    /// The number of the entry's next schedule.
     pub(crate) next: u64,
-    /// The schedule with which it goes on after the directed ones.
+    /// The schedule with which the entry goes on after the directed ones.
     pub(crate) first_random: u64,
-    /// Its first schedule with a new failure.
+    /// The test's first schedule with a new failure.
     pub(crate) failure: Option<u64>,
-    /// Whether it can pass on its own, once that is known.
+    /// Whether the test can pass on its own, once that is known.
     pub(crate) passes_alone: Option<bool>,
-    /// What has gone wrong with its search.
+    /// What has gone wrong with the entry's search.
     pub(crate) omission: Option<Omission>,
-    /// Whether it only needs to run alone once.
+    /// Whether the test only needs to run alone once.
     pub(super) is_plain: bool,
-    /// Whether it may share a batch with other tests. One that has failed may disturb them.
+    /// Whether the test may share a batch with other tests. One that has failed may disturb them.
     pub(crate) fits_batch: bool,
     /// A schedule that has reached its time limit. It gets another try after the basic ones.
     pub(super) overrun: Option<u64>,
-    /// The runs that it has begun, and the most that it may.
+    /// The runs that the entry has begun, and the most that it may.
     pub(super) begun: u64,
     pub(super) limit: u64,
     pub(super) visits: u64,
-    /// The threads that are running it alone.
+    /// The threads that are running the test alone.
     pub(super) threads: usize,
-    /// Its runs alone. The time includes the runs that were stopped.
+    /// The costs of the test's runs alone. The time includes the runs that were stopped.
     pub(super) alone: Costs,
-    /// Its runs in batches, with its share of their overhead.
+    /// The costs of the test's runs in batches, with its share of their overhead.
     pub(super) batched: Costs,
     /// The time that further runs will not take again, such as its survey.
     pub(super) overhead_ns: u64,
     /// The runs since the last one with a new interleaving.
     pub(super) stale_runs: u64,
-    /// The batches with a special date in which it has run.
+    /// The batches with a special date in which the test has run.
     pub(super) dates: u64,
 }
 
@@ -191,7 +191,7 @@ impl Entry {
         if self.is_pair { self.next % Neighbor::SCHEDULES } else { self.next }
     }
 
-    /// Whether it has had a turn.
+    /// Whether the entry has had a turn.
     pub(crate) const fn has_begun(&self) -> bool {
         self.begun > 0
     }
@@ -226,7 +226,7 @@ impl Entry {
         self.batched.mean_ns().unwrap_or_else(|| SLOWDOWN * self.calm_ns())
     }
 
-    /// Whether its next schedule should be in a batch, if the suite has batches.
+    /// Whether the entry's next schedule should be in a batch, if the suite has batches.
     pub(super) fn prefers_batch(&self) -> bool {
         if !self.fits_batch
             || !(self.profile.is_concurrent() || self.awaits_directed())
@@ -240,7 +240,7 @@ impl Entry {
         !is_cheaper_alone && self.batched.ns < BATCH_TIME_RATIO * visit_ns
     }
 
-    /// Whether its next schedule is one of the first, directed ones.
+    /// Whether the entry's next schedule is one of the first, directed ones.
     pub(super) fn awaits_directed(&self) -> bool {
         self.name.is_some()
             && !self.profile.uses.is_empty()

@@ -40,7 +40,7 @@ use self::site_tour::SiteTour;
 /// Consecutive seeds take turns among this many tactics.
 const ROUND: u64 = SUITE_ROUND_LENGTH as u64;
 
-/// These find most race conditions of a small test.
+/// The number of basic schedules, which find most race conditions of a small test.
 pub(crate) const BASIC_SCHEDULES: u64 = TestProfile::DIRECTED_SCHEDULES + 3 * ROUND;
 
 /// Only these directed schedules are urgent for a sequential test. They have an extreme first draw,
@@ -157,7 +157,7 @@ pub(crate) struct Visit {
     index: usize,
     runs: u64,
     spent_ns: u64,
-    /// The most runs that it has.
+    /// The most runs that the visit has.
     length: u64,
     is_costly: bool,
 }
@@ -173,14 +173,14 @@ pub(crate) enum Work {
 /// One run of one test, or of the whole suite.
 #[derive(Clone, Debug)]
 pub(crate) struct Turn {
-    /// Its test, as it was before.
+    /// The turn's test, as it was before the turn.
     pub(crate) entry: Entry,
     /// The place of that test in the queue.
     pub(crate) index: usize,
     schedule: u64,
-    /// Its seed.
+    /// The run's seed.
     pub(crate) seed: Seed,
-    /// When it must give way to the other tests.
+    /// When the turn must give way to the other tests.
     pub(crate) time_limit: Option<Span>,
 }
 
@@ -189,12 +189,12 @@ pub(crate) struct Turn {
 pub(crate) enum TurnResult {
     /// The test has passed.
     Passed,
-    /// It has failed, or has no verdict.
+    /// The test has failed, or has no verdict.
     Failed {
-        /// Whether any run of it has passed.
+        /// Whether any run of the test has passed.
         passes_alone: bool,
     },
-    /// It fails whenever it runs on its own.
+    /// The test fails whenever it runs on its own.
     NeedsOthers,
     /// The run has reached its time limit.
     Overran,
@@ -206,7 +206,7 @@ pub(crate) enum TurnResult {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TurnTime {
     pub(crate) run_ns: u64,
-    /// What it has needed besides its run, such as a survey.
+    /// What the turn has needed besides its run, such as a survey.
     pub(crate) overhead_ns: u64,
 }
 
@@ -236,8 +236,8 @@ pub(crate) struct TestQueue {
 }
 
 impl TestQueue {
-    /// Of tests that are equal otherwise, the earlier one is first. They run in batches only if their
-    /// runner `allows_batches`, and if the budget is a time.
+    /// Creates a queue. Of tests that are equal otherwise, the earlier one is first. They run in
+    /// batches only if their runner `allows_batches`, and if the budget is a time.
     pub(crate) fn new(entries: Vec<Entry>, budget: Budget, allows_batches: bool) -> Self {
         let is_costly = |entry: &&Entry| entry.name.is_some() && !entry.is_sequential();
         let mut costs: Vec<_> = entries.iter().filter(is_costly).map(Entry::alone_ns).collect();

@@ -11,13 +11,13 @@ use protosim_search::SiteHold;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     holds: usize,
-    /// The number of tests that are known to reach it.
+    /// The number of tests that are known to reach the place.
     tests: usize,
 }
 
 #[derive(Debug)]
 struct Test {
-    /// For each of its sites, the index of that place.
+    /// For each of the test's sites, the index of that place.
     places: Vec<usize>,
     passes: usize,
     done: BTreeSet<SiteHold>,
@@ -28,7 +28,7 @@ struct Test {
 pub(crate) struct SiteTour {
     indexes: BTreeMap<String, usize>,
     places: Vec<Place>,
-    /// By their places in the queue.
+    /// The tests by their places in the queue.
     tests: BTreeMap<usize, Test>,
 }
 

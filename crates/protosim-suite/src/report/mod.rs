@@ -50,7 +50,7 @@ pub struct SuiteResults {
     has_command: bool,
     /// Whether the cluster runs a test command whose tests cannot run on their own.
     has_unknown_runner: bool,
-    /// Whether it runs a test command without any `--service`.
+    /// Whether the cluster runs a test command without any `--service`.
     lacks_services: bool,
 }
 

@@ -31,7 +31,7 @@ struct SweepFields {
 
 #[derive(Serialize, JsonSchema)]
 struct FindingFields {
-    /// Why its test is flaky, if experiments have shown that.
+    /// Why the finding's test is flaky, if experiments have shown that.
     #[serde(skip_serializing_if = "Option::is_none")]
     cause: Option<Cause>,
 }

@@ -233,32 +233,32 @@ pub(super) fn forecast(summary: &TestSummary, wall_ns: u64, search_ns: u64) -> O
 /// One test, for web pages and CI systems.
 #[derive(Debug)]
 pub(super) struct TestRow<'a> {
-    /// Its name.
+    /// The test's name.
     pub(super) name: &'a str,
     /// What the search has found.
     pub(super) status: TestStatus,
     /// A longer description of what the search has found for the test.
     pub(super) details: String,
-    /// What could make its runs differ.
+    /// What could make the test's runs differ.
     pub(super) uses: String,
-    /// The runs in which it has had a schedule of its own.
+    /// The runs in which the test has had a schedule of its own.
     pub(super) schedules: u64,
-    /// Its failures.
+    /// The signatures of the test's failures.
     pub(super) signatures: BTreeSet<u64>,
 }
 
 /// The result of one test. The more important ones come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum TestStatus {
-    /// It has both passed and failed.
+    /// The test has both passed and failed.
     Flaky,
-    /// It has never passed.
+    /// The test has never passed.
     Fails,
-    /// It has had no schedule.
+    /// The test has had no schedule.
     NotSearched,
-    /// It has never failed.
+    /// The test has never failed.
     Passes,
-    /// Its runner has skipped it.
+    /// The test's runner has skipped it.
     Skipped,
 }
 

@@ -28,11 +28,12 @@ const MARGINS_SHOWN: usize = 3;
 /// How bad a failure is, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
-    /// It fails the command.
+    /// The failure makes the command fail.
     Error(CauseClass),
-    /// So does this one, but its test has never passed. An ordinary run would have shown it.
+    /// The failure makes the command fail, but its test has never passed. An ordinary run would
+    /// have shown it.
     Broken,
-    /// Its class is tolerated.
+    /// The failure's class is tolerated.
     Warning(CauseClass),
     /// Any test would have failed in that run.
     Ignored,
@@ -59,9 +60,9 @@ struct Verdict<'a> {
     severity: Severity,
     /// The name and the results of the test. `None` for a failure that belongs to no test.
     test: Option<(&'a str, &'a TestCounts)>,
-    /// The signatures of its worst failures. One with a cause is first.
+    /// The signatures of the test's worst failures. One with a cause is first.
     signatures: Vec<u64>,
-    /// Its other failures that deserve a mention.
+    /// The test's other failures that deserve a mention.
     lesser: Vec<(Severity, u64)>,
 }
 

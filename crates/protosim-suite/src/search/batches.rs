@@ -56,7 +56,7 @@ pub(super) struct Lead {
     seat: Option<Seat>,
     /// `None` if a crash of a later test has kept the failure from being reported.
     finding: Option<Finding>,
-    /// How many tests before it the latest other failure was, if there was one.
+    /// How many tests before this failure the latest other failure was, if there was one.
     distance_to_failure: Option<usize>,
     /// Whether an assertion has failed right after a long pause.
     is_probable_margin: bool,
@@ -79,7 +79,8 @@ impl Lead {
         }
     }
 
-    /// Whether it may be dismissed as a side effect of another failure. No crash or hang is.
+    /// Whether the failure may be dismissed as a side effect of another failure. No crash or hang
+    /// is.
     fn is_excusable(&self) -> bool {
         let symptom = self.finding.as_ref().map(Symptom::of);
         self.distance_to_failure.is_some()

@@ -44,7 +44,8 @@ pub(super) struct Experiments<'a> {
 pub(super) struct Overtime<'a> {
     setup: Setup<'a>,
     length: Span,
-    /// It starts when an experiment first notices that the search is over.
+    /// The stopwatch of the overtime, which starts when an experiment first notices that the search
+    /// is over.
     since_end: OnceLock<Stopwatch>,
 }
 

@@ -43,7 +43,7 @@ pub(super) struct Margins {
     seen: BTreeSet<String>,
     /// How many have been taken up, but have not had their experiments yet.
     open: u32,
-    /// The time of all their runs and experiments.
+    /// The time of all runs and experiments for margins.
     spent_ns: u64,
 }
 

@@ -132,7 +132,7 @@ struct Search<'a> {
     recorder: Recorder<'a, SuiteResults>,
     /// `None` if the user has chosen the seeds.
     rule: Option<&'a StopRule>,
-    /// It is empty if the command is searched as one test.
+    /// The inventory of the tests. It is empty if the command is searched as one test.
     inventory: &'a Inventory,
     /// The real time that the test runner has needed to start.
     boot_ns: u64,

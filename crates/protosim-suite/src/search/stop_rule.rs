@@ -86,7 +86,7 @@ impl StopRule {
         self.is_decided() || is_late && self.has_minimum.load(Ordering::Relaxed)
     }
 
-    /// Whether it needs no further seed.
+    /// Whether the search needs no further seed.
     pub(super) fn is_decided(&self) -> bool {
         self.is_done.load(Ordering::Relaxed)
     }

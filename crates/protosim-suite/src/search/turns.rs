@@ -60,7 +60,7 @@ pub(super) struct Finished {
 /// What one thread has done at a time.
 struct Done {
     all: Vec<Finished>,
-    /// The time of these runs, if they were for a probable margin.
+    /// The time of the runs in `all`, if they were for a probable margin.
     margin_ns: Option<u64>,
 }
 
@@ -74,7 +74,7 @@ enum Task {
 #[expect(clippy::large_enum_variant, reason = "each thread has only one")]
 enum Next {
     Task(Task),
-    /// Experiments need its worker, or those on earlier margins have yet to end.
+    /// Experiments need the thread's worker, or those on earlier margins have yet to end.
     Wait,
     /// Nothing is left.
     End,

@@ -12,7 +12,7 @@ pub struct Head<'a> {
     pub line: &'a str,
     /// The start line without the HTTP version, such as `GET /orders?page=2` or `404 Not Found`.
     pub title: &'a str,
-    /// Whether it is a request.
+    /// Whether the message is a request.
     pub is_request: bool,
     /// All that follows the start line.
     rest: &'a [u8],
@@ -42,7 +42,7 @@ impl<'a> Head<'a> {
         self.first_word().parse().ok()
     }
 
-    /// Whether it is a request whose method may change data.
+    /// Whether the message is a request whose method may change data.
     #[must_use]
     pub fn is_write(self) -> bool {
         self.is_request && !super::is_safe(self.first_word())

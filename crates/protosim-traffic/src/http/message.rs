@@ -16,9 +16,10 @@ pub struct Request {
     pub headers: Vec<(String, String)>,
     /// The body, without the framing of chunks.
     pub body: Vec<u8>,
-    /// All of it as it was sent. A replay keeps cookies, tokens and signatures valid.
+    /// The whole request as it was sent. A replay keeps cookies, tokens and signatures valid.
     pub bytes: Vec<u8>,
-    /// The segments of its path that the application's router has taken as parameters, if known.
+    /// The segments of the request's path that the application's router has taken as parameters, if
+    /// known.
     pub parameters: Vec<String>,
 }
 
@@ -29,7 +30,7 @@ pub struct Response {
     pub status: u16,
     /// The body, without the framing of chunks.
     pub body: Vec<u8>,
-    /// The bytes that it takes on the connection.
+    /// The bytes that the response takes on the connection.
     pub length: usize,
 }
 
@@ -107,12 +108,12 @@ impl Request {
         format!("{} {}", self.method, segments.collect::<Vec<_>>().join("/"))
     }
 
-    /// Whether its method promises to change nothing.
+    /// Whether the request's method promises to change nothing.
     pub fn is_safe(&self) -> bool {
         super::is_safe(&self.method)
     }
 
-    /// Whether it has a precondition, such as `If-Match`.
+    /// Whether the request has a precondition, such as `If-Match`.
     pub fn is_conditional(&self) -> bool {
         let names = ["If-Match", "If-None-Match", "If-Unmodified-Since"];
         names.iter().any(|name| self.header(name).is_some())
@@ -120,7 +121,8 @@ impl Request {
 }
 
 impl Response {
-    /// Whether it reports a failure in its body, as GraphQL and JSON-RPC do with the status 200.
+    /// Whether the response reports a failure in its body, as GraphQL and JSON-RPC do with the
+    /// status 200.
     pub fn has_errors(&self) -> bool {
         let body: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         let is_set = |value: &Value| match value {

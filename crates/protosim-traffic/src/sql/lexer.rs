@@ -27,14 +27,14 @@ pub(crate) enum Class {
 pub(crate) struct Token<'a> {
     pub(crate) class: Class,
     pub(crate) text: &'a str,
-    /// Whether whitespace or a comment precedes it.
+    /// Whether whitespace or a comment precedes the token.
     pub(crate) follows_blank: bool,
-    /// The number of parentheses around it.
+    /// The number of parentheses around the token.
     pub(crate) depth: usize,
 }
 
 impl Token<'_> {
-    /// Whether it is this keyword or symbol.
+    /// Whether the token is this keyword or symbol.
     pub(crate) fn is(&self, keyword: &str) -> bool {
         self.text.eq_ignore_ascii_case(keyword)
     }

@@ -30,7 +30,7 @@ use crate::wire::Engine;
 pub struct Database {
     /// The name of the machine.
     machine: String,
-    /// Its name within the server, the address of Redis, or the path of the file.
+    /// The database's name within the server, the address of Redis, or the path of the file.
     name: String,
     access: Access,
 }
@@ -49,7 +49,7 @@ enum Access {
 pub struct DumpError {
     /// Describes the database.
     pub database: String,
-    /// Usually the error message of its client program.
+    /// Usually the error message of the database's client program.
     pub reason: String,
 }
 

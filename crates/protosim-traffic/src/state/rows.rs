@@ -27,11 +27,11 @@ pub struct Table {
 /// A row that only one of two states has. An update removes one row, and adds another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The name of its table.
+    /// The name of the row's table.
     pub table: String,
-    /// Whether the later state has it.
+    /// Whether the later state has the row.
     pub added: bool,
-    /// Its values by column.
+    /// The row's values by column.
     pub row: Map<String, Value>,
 }
 

@@ -15,11 +15,11 @@ use crate::wire::{Account, Engine};
 /// What differs between the kinds of servers.
 pub(super) struct Product {
     pub(super) engine: Engine,
-    /// The file names of its server programs.
+    /// The file names of the product's server programs.
     pub(super) servers: &'static [&'static str],
     /// The file names of the product's client programs.
     pub(super) clients: &'static [&'static str],
-    /// Its default administrators. An empty name leaves the choice to the client.
+    /// The product's default administrators. An empty name leaves the choice to the client.
     pub(super) administrators: &'static [&'static str],
     /// The variable from which the client takes a password.
     pub(super) password_variable: &'static str,

@@ -33,11 +33,11 @@ pub struct Decoded {
 /// Why a decoder has not consumed a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
-    /// It needs more bytes.
+    /// The decoder needs more bytes.
     Incomplete,
     /// The rest is another protocol, a subscription, or replication.
     NoStatements,
-    /// It cannot follow this connection any further, for this reason.
+    /// The decoder cannot follow this connection any further, for this reason.
     Opaque(&'static str),
 }
 

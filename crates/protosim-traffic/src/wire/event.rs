@@ -46,15 +46,15 @@ pub enum Event {
 pub struct Statement {
     /// The protocol.
     pub engine: Engine,
-    /// Identifies it within its connection.
+    /// Identifies the statement within its connection.
     pub number: u64,
     /// The SQL with its placeholders and without comments, or the name of the command.
     pub text: String,
     /// The bound values as SQL literals, or the arguments of the command.
     pub parameters: Vec<String>,
-    /// What it does.
+    /// What the statement does.
     pub kind: Kind,
-    /// Whether it is part of a transaction that only an explicit commit ends.
+    /// Whether the statement is part of a transaction that only an explicit commit ends.
     pub in_transaction: bool,
     /// Whether an earlier statement of that transaction is a write.
     pub follows_write: bool,
@@ -67,7 +67,7 @@ pub enum Kind {
     Read,
     /// `SELECT ... FOR UPDATE`, or another way to take a lock.
     LockingRead,
-    /// It may change data. Procedures and scripts count as writes.
+    /// The statement may change data. Procedures and scripts count as writes.
     Write,
     /// `BEGIN` or `MULTI`.
     Begin,
@@ -102,7 +102,7 @@ pub struct Reply {
 /// The result of a successful statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done {
-    /// The number of rows that it has returned or changed.
+    /// The number of rows that the statement has returned or changed.
     pub rows: Option<u64>,
     /// A summary, such as `UPDATE 1` or `1 row: ann, 100`.
     pub text: String,
@@ -169,15 +169,15 @@ impl Statement {
         }
     }
 
-    /// Its conditions `column = value` and `column IN (values)`, and the values that it writes to
-    /// columns such as `post_id`. A Redis command has none.
+    /// The statement's conditions `column = value` and `column IN (values)`, and the values that it
+    /// writes to columns such as `post_id`. A Redis command has none.
     #[must_use]
     pub fn conditions(&self) -> Vec<Condition> {
         let Some(dialect) = self.dialect() else { return Vec::new() };
         sql::conditions(&sql::tokens(&self.bound(), dialect), dialect)
     }
 
-    /// Whether its success makes writes visible to other connections.
+    /// Whether the statement's success makes writes visible to other connections.
     #[must_use]
     pub const fn commits(&self) -> bool {
         match self.kind {

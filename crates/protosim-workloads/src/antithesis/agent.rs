@@ -24,12 +24,12 @@ pub(super) enum Instruction {
     KillAll,
 }
 
-/// Its counts survive restarts of the server.
+/// The agent that runs test commands on one server. Its counts survive restarts of the server.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CommandRunner {
     /// Whether a program has sent the SDK event `setup_complete`.
     pub(super) is_set_up: bool,
-    /// The number of the last command that it has received.
+    /// The number of the last command that the agent has received.
     pub(super) last_number: u32,
     /// How many commands have succeeded.
     pub(super) passed: u32,

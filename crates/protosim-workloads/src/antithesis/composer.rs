@@ -41,7 +41,7 @@ struct Running {
     node: NodeIndex,
     role: TestRole,
     number: u32,
-    /// The boot of its machine. A power loss ends the command.
+    /// The boot of the command's machine. A power loss ends the command.
     incarnation: Incarnation,
 }
 

@@ -185,7 +185,7 @@ pub(super) struct Client {
 struct Open {
     operation: Operation,
     output: Vec<String>,
-    /// The last line of its standard error.
+    /// The last line of the command's standard error.
     error: String,
 }
 
@@ -198,7 +198,7 @@ struct Ending {
     within: Span,
     /// The only property that matters while a failure is being shrunk.
     sole_property: Option<&'static str>,
-    /// Whether it waits for all of `within`, even if all jobs are done.
+    /// Whether the client waits for all of `within`, even if all jobs are done.
     lingers: bool,
     /// The next commands. Each is repeated until it succeeds.
     queue: VecDeque<Operation>,
@@ -208,7 +208,7 @@ struct Ending {
     failing: Option<u64>,
     /// Whether the last listing has begun after the time of the stage.
     is_overdue: bool,
-    /// What it is waiting for, in words.
+    /// What the client is waiting for, in words.
     awaited: Option<String>,
     extension: Extension,
 }

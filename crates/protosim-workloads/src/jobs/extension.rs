@@ -21,9 +21,9 @@ pub(super) enum Extension {
     None,
     /// If the client misses the deadline, it will wait for messages.
     Granted,
-    /// It has missed the deadline, and still lacks a job.
+    /// The client has missed the deadline, and still lacks a job.
     InUse,
-    /// It has missed the deadline, but has all its jobs by now.
+    /// The client has missed the deadline, but has all its jobs by now.
     CaughtUp,
     /// No timer has helped, so the deadline holds again.
     Spent,

@@ -39,15 +39,15 @@ struct Lists {
 /// What can be wrong with a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Problem {
-    /// It is never done, although later ones are.
+    /// The job is never done, although later ones are.
     Lost,
-    /// It is done more often than it was submitted.
+    /// The job is done more often than it was submitted.
     Duplicated,
-    /// It is done, and listed as failed.
+    /// The job is done, and listed as failed.
     Misreported,
-    /// It is done only after its time, when a later one has come.
+    /// The job is done only after its time, when a later one has come.
     Late,
-    /// It is a probe of this round, and none of these is done.
+    /// The job is a probe of this round, and no probe of the round is done.
     Untaken(u32),
 }
 
@@ -73,7 +73,7 @@ pub(super) struct Ledger {
     drained: Option<Lists>,
     /// The round of the latest probe.
     round: u32,
-    /// Whether its time is up.
+    /// Whether the time of the latest probe is up.
     is_overdue: bool,
 }
 

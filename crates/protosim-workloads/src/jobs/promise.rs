@@ -22,11 +22,11 @@ pub(super) const JOB_ID: &str = "{id}";
 #[serde(rename_all = "kebab-case")]
 #[expect(clippy::enum_variant_names, reason = "the standard terms")]
 pub(super) enum Delivery {
-    /// It is neither lost nor done twice.
+    /// The job is neither lost nor done twice.
     ExactlyOnce,
-    /// It may be done twice after a fault, an error or a long run.
+    /// The job may be done twice after a fault, an error or a long run.
     AtLeastOnce,
-    /// It may be lost after a fault or an error.
+    /// The job may be lost after a fault or an error.
     AtMostOnce,
 }
 

@@ -24,7 +24,7 @@ const RETRY_TIME: Span = Span::from_secs(5);
 pub(super) struct LoggedError {
     at: Time,
     node: NodeIndex,
-    /// The job that it names.
+    /// The job that the error names.
     job: Option<JobId>,
     words: String,
 }

@@ -97,7 +97,7 @@ pub(super) enum Verb {
 struct ResultField {
     name: &'static str,
     is_valid: bool,
-    /// What it must be, such as "an integer".
+    /// What the field must be, such as "an integer".
     rule: &'static str,
 }
 
@@ -110,7 +110,7 @@ impl WorkloadName {
         (self == Self::TxnRwRegister).then_some(Verb::Write)
     }
 
-    /// Its plainest request that is no read.
+    /// The workload's plainest request that is not a read.
     pub(super) fn change(self, value: u64) -> Body {
         match self {
             Self::Echo => Body::Echo { echo: format!("Please echo {value}") },

@@ -36,7 +36,7 @@ const TOGETHER_PPMS: [u32; 3] = [0, 300_000, 900_000];
 struct Open {
     call: Call,
     node: u8,
-    /// Whether the node will get it once more, for [`Mutation::ExecutedTwice`].
+    /// Whether the node will get the request once more, for [`Mutation::ExecutedTwice`].
     repeats: bool,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Client {
     open: Option<Open>,
     /// When the next request begins, or when the open one is given up.
     deadline: Option<u64>,
-    /// The node that it asks. It only changes when a final request fails.
+    /// The node that the client asks. It only changes when a final request fails.
     node: u8,
     msg_id: u64,
     /// Why the last request had no success.

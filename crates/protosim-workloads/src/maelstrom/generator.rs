@@ -23,11 +23,12 @@ const EVEN_PPM: u32 = 500_000;
 /// What a client has learned from its answers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Generator {
-    /// The last value that it has seen of each register.
+    /// The last value that the client has seen of each register.
     values: BTreeMap<u64, u64>,
-    /// The offset at which it goes on in each log of `kafka`. Unrelated to a request's position.
+    /// The offset at which the client goes on in each log of `kafka`. Unrelated to a request's
+    /// position.
     positions: Offsets,
-    /// The offsets that it has polled, but not committed yet.
+    /// The offsets that the client has polled, but not committed yet.
     polled: Offsets,
 }
 

@@ -37,7 +37,7 @@ pub(super) struct Relay {
     job: Option<Job>,
     /// The requests of the introduction that have no reply yet, from the last to the first.
     introduction: Vec<Value>,
-    /// Whether the next of those requests has been written.
+    /// Whether the next request of the `introduction` has been written.
     is_asked: bool,
     /// Whether the node has sent a message of its own. It may need the reply to finish its `init`.
     has_spoken: bool,

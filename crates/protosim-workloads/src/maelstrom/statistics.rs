@@ -19,12 +19,12 @@ pub(super) struct Statistics(Mutex<Total>);
 
 #[derive(Debug, Default)]
 struct Total {
-    /// Their hashes. A sweep runs some seeds twice.
+    /// The hashes of the runs. A sweep runs some seeds twice.
     runs: BTreeSet<u128>,
     requests: u64,
     with_clients: u64,
     between_servers: u64,
-    /// Of the requests that have succeeded.
+    /// The latencies of the requests that have succeeded.
     latencies: Histogram,
     /// For each element of a set: from its acknowledgement to the last read that lacks it.
     stable_latencies: Histogram,

@@ -120,9 +120,9 @@ struct Open {
 enum Traffic {
     None,
     Connecting,
-    /// Its last attempt to connect was refused at this time.
+    /// The request's last attempt to connect was refused at this time.
     Refused(u64),
-    /// It may have reached a server.
+    /// The request may have reached a server.
     Sent,
 }
 
@@ -147,7 +147,7 @@ struct Client {
     error: String,
     /// The number of lines that the program was sent.
     lines: u64,
-    /// The last value that it has seen of each key.
+    /// The last value that the client has seen of each key.
     known: BTreeMap<String, i64>,
     /// The last result of a read, for [`Mutation::EarlierAnswer`].
     earlier: Option<Arc<Output>>,

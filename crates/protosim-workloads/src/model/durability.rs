@@ -27,7 +27,7 @@ const DURABLE: &str = "durable";
 pub(super) struct Durability {
     /// From this age on, unless a fault may have delayed the sync.
     pub(super) age: Option<Span>,
-    /// When one of these commands or scripts has succeeded after it.
+    /// A change must survive once one of these commands or scripts has succeeded after it.
     pub(super) commands: Vec<String>,
 }
 
@@ -56,12 +56,12 @@ impl Durability {
 
 /// An acknowledged element.
 struct Added {
-    /// The index of its `add` in the history.
+    /// The index of the element's `add` in the history.
     index: usize,
     element: i64,
     call: i64,
     returned: i64,
-    /// The first stop after its call.
+    /// The first stop after the call of the element's `add`.
     stop: i64,
 }
 

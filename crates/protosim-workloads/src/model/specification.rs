@@ -93,7 +93,7 @@ pub struct Turn<'a> {
     pub seed: Seed,
     /// The index of the client.
     pub client: u8,
-    /// The number of its earlier operations.
+    /// The number of the client's earlier operations.
     pub number: u32,
     /// The randomness of this operation.
     pub stream: &'a mut Stream,

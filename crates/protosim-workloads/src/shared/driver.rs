@@ -25,7 +25,7 @@ pub(crate) use driver_files;
 #[derive(Debug)]
 pub(crate) struct Module {
     pub(crate) name: &'static str,
-    /// The commands that install it, for an error message.
+    /// The commands that install the module, for an error message.
     pub(crate) installation: &'static str,
 }
 
@@ -42,7 +42,7 @@ impl Module {
 #[derive(Debug)]
 pub(crate) struct Driver {
     pub(crate) name: &'static str,
-    /// The names and the texts of its files. The first one is the client.
+    /// The names and the texts of the driver's files. The first one is the client.
     pub(crate) files: &'static [(&'static str, &'static str)],
     pub(crate) module: Module,
 }

@@ -29,7 +29,7 @@ const SHOWN: usize = 2;
 #[derive(Clone, Debug)]
 pub(super) struct CommandList {
     pub(super) server: u8,
-    /// The planned time of their batch. `None` if they are those of a dump.
+    /// The planned time of the commands' batch. `None` if they are those of a dump.
     pub(super) batch: Option<Time>,
     pub(super) commands: Vec<String>,
 }
@@ -39,8 +39,8 @@ pub(super) struct Client {
     config: Arc<Config>,
     transport: Transport,
     open: Option<Open>,
-    /// When it hands over the next command, or gives up those that the program has. In nanoseconds
-    /// since the start of the run.
+    /// When the client hands over the next command, or gives up those that the program has. In
+    /// nanoseconds since the start of the run.
     deadline: Option<u64>,
 }
 

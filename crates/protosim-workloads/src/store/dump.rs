@@ -25,7 +25,7 @@ const ERROR: &str = "error";
 pub(crate) struct Response {
     /// When the client has got the command.
     pub(crate) sent: Time,
-    /// When it has reported the outcome.
+    /// When the client has reported the outcome.
     pub(crate) at: Time,
     pub(crate) outcome: Reply,
 }

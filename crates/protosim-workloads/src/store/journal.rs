@@ -29,7 +29,7 @@ pub(crate) struct Journal {
     pub(crate) comparisons: Vec<Comparison>,
     /// When the primary has first been stopped, or its disk has first had a fault.
     pub(super) first_fault: Option<Time>,
-    /// When its programs have got errors from that disk.
+    /// When the primary's programs have got errors from its disk.
     pub(super) disk_errors: Vec<Time>,
 }
 
@@ -63,7 +63,7 @@ impl Journal {
 /// The dump after the last batch.
 #[derive(Clone, Debug)]
 pub(crate) struct Settled {
-    /// Its index in [`Journal::points`].
+    /// The dump's index in [`Journal::points`].
     pub(super) point: usize,
     pub(super) dump: Rc<Dump>,
 }
@@ -80,7 +80,7 @@ pub(super) struct Point {
 #[derive(Clone, Debug)]
 pub(crate) struct Comparison {
     pub(crate) cause: Cause,
-    /// The index of the latest point that it may equal.
+    /// The index of the latest point that the dump may equal.
     pub(super) last: usize,
     /// When the store has started again after that point, if it has.
     pub(super) restarted: Option<Time>,

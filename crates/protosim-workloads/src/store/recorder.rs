@@ -30,15 +30,16 @@ pub(super) struct Stop {
 pub(super) struct StoreRecorder {
     /// The server that gets the commands.
     primary: NodeIndex,
-    /// Its stops, in order.
+    /// The primary's stops, in order.
     pub(super) stops: Vec<Stop>,
-    /// When it has first been stopped, or its disk has first had a fault.
+    /// When the primary has first been stopped, or its disk has first had a fault.
     pub(super) first_fault: Option<Time>,
-    /// When its programs have got errors from the disk.
+    /// When the primary's programs have got errors from the disk.
     pub(super) disk_errors: Vec<Time>,
-    /// Whether they have got one since the last stop, and so may give up.
+    /// Whether the primary's programs have got a disk error since the last stop, and so may give
+    /// up.
     may_exit: bool,
-    /// When it has started a program.
+    /// When the primary has started a program.
     pub(super) starts: Vec<Time>,
     /// The reports of clients, until the coordinator takes them.
     pub(super) responses: BTreeMap<NodeIndex, Arc<[Response]>>,

@@ -26,7 +26,7 @@ const INCREASING_REPLIES: &str = "increasing-replies";
 
 /// A reply that later ones are compared with.
 struct Issued<'a> {
-    /// The index of its batch among the journal's points.
+    /// The index of the reply's batch among the journal's points.
     point: usize,
     command: &'a Command,
     response: &'a Response,

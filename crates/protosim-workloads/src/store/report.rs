@@ -26,7 +26,8 @@ use super::templates::{Command, Owner};
 #[derive(Clone, Debug)]
 pub(super) struct Culprit {
     pub(super) command: Command,
-    /// The place that differs just after it. Later commands may move the difference up or down.
+    /// The place that differs just after the command. Later commands may move the difference up or
+    /// down.
     pub(super) path: String,
 }
 

@@ -28,7 +28,7 @@ use crate::shared::driver::{self, Driver, Installed, Module, driver_files};
 pub(crate) const REGISTRATION: Registration =
     Registration::new::<StoreTable>(NAME, Role::Exclusive);
 
-/// These pass the commands on as they are.
+/// The drivers for stores, which pass the commands on as they are.
 const DRIVERS: [Driver; 5] = [
     Driver {
         name: "etcd",

@@ -50,7 +50,8 @@ enum Greeting {
     Serialized(RunnerVersion),
     /// The parallel workers that the user has configured would run any two tests at the same time.
     Overlapping,
-    /// They would only do so with tests of different files.
+    /// The parallel workers that the user has configured would run only tests of different files at
+    /// the same time.
     OverlappingFiles,
 }
 

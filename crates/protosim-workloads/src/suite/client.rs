@@ -72,7 +72,7 @@ pub(super) struct SetVariables(pub(super) Vec<(&'static str, String)>);
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct SuiteRunner {
     has_started: bool,
-    /// All its launches, and those that have yet to start.
+    /// All of the suite's launches, and those that have yet to start.
     launches: Arc<[Launch]>,
     waiting: VecDeque<Launch>,
     neighbor: Option<Neighbor>,
@@ -86,7 +86,7 @@ pub(super) struct SuiteRunner {
     has_run_tests: bool,
     /// Why the test runner has rejected its command line.
     usage_error: Option<String>,
-    /// Whether its runner would start a process for each test, and perhaps several at once.
+    /// Whether the suite's runner would start a process for each test, and perhaps several at once.
     pub(super) has_process_per_test: bool,
     pub(super) exposure: Exposure,
     pub(super) control: Control,

@@ -16,10 +16,10 @@ const NETWORK_ERROR: &str = "a network error";
 /// What can make a test fail besides its own code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Exposure {
-    /// Only its timing changes.
+    /// Only the test's timing changes.
     #[default]
     Delays,
-    /// Its servers and its connections have faults.
+    /// The test's servers and connections have faults.
     Faults,
 }
 

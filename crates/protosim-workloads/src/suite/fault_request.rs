@@ -18,7 +18,7 @@ pub enum FaultRequest {
     Inject {
         /// At least one. Each selector names a single server.
         faults: Vec<Fault>,
-        /// The time after which they end by themselves.
+        /// The time after which the faults end by themselves.
         length: Option<Span>,
     },
 }

@@ -51,9 +51,9 @@ struct Begun {
     harness: Option<Harness>,
     file: Option<String>,
     is_parallel: bool,
-    /// The real time at which it had its shared fixtures.
+    /// The real time at which the test had its shared fixtures.
     ready_at: Option<Duration>,
-    /// Its last reading and its real time in milliseconds, if its process has outlived it.
+    /// The test's last reading and its real time in milliseconds, if its process has outlived it.
     end: Option<(Reading, u64)>,
     leftovers: Option<Leftovers>,
     panics: BTreeSet<String>,

@@ -28,34 +28,34 @@ pub enum Reporting {
 pub struct Launch {
     /// The command.
     pub program: Arc<Program>,
-    /// Precedes the names of its tests, to tell them from those of other launches.
+    /// Precedes the names of the launch's tests, to tell them from those of other launches.
     pub prefix: String,
-    /// How it reports them.
+    /// How the launch reports its tests.
     pub reporting: Reporting,
     /// The test runners that the command names, if it reports through their plugins.
     pub runners: Vec<RunnerVersion>,
-    /// How to list them and start one alone, if that is known.
+    /// How to list the launch's tests and start one alone, if that is known.
     pub harness: Option<Harness>,
-    /// The tests that its runner would start at the same time.
+    /// The tests that the launch's runner would start at the same time.
     pub overlap: Overlap,
-    /// Which of them it runs.
+    /// Which tests the launch runs.
     pub scope: Scope,
 }
 
 /// The tests that a launch runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All that its command selects.
+    /// All tests that the launch's command selects.
     All,
     /// The one with this name. Without a harness, the whole command is that test.
     Test(String),
-    /// These two, on threads of one process.
+    /// The two tests with these names, on threads of one process.
     Pair(String, String),
     /// The tests of this `Order`, which the harness runs in that order.
     Ordered(Order),
-    /// None: it only prints their names.
+    /// No test: the launch only prints the names of its tests.
     Listing,
-    /// All, to see whether those that have failed alone pass together with the others.
+    /// All tests, to see whether those that have failed alone pass together with the others.
     Recheck,
 }
 
@@ -69,7 +69,8 @@ impl Launch {
         Self { harness: None, ..self.with_scope(Scope::Test(self.program.name.clone())) }
     }
 
-    /// Its share of an order, with the names that its runner knows. `None` if it has no test there.
+    /// The launch's share of an order, with the names that its runner knows. `None` if it has no
+    /// test there.
     pub(super) fn share_of(&self, order: &Order, secrets: &Secrets) -> Option<Order> {
         let own = order.tests.iter().filter_map(|test| test.strip_prefix(&self.prefix));
         let tests = Vec::from_iter(own.map(|test| secrets.expand_name(test)));
@@ -93,7 +94,8 @@ impl Launch {
         (!is_other_test).then_some(name)
     }
 
-    /// Whether its runner would overlap one of its tests and one of the `other` launch on threads.
+    /// Whether this launch's runner would overlap one of its tests and one of the `other` launch on
+    /// threads.
     pub(super) fn shares_process_with(&self, other: &Self) -> bool {
         let is_same_go_package =
             self.harness == Some(Harness::Go) && Arc::ptr_eq(&self.program, &other.program);

@@ -28,21 +28,21 @@ const PATIENCE: Span = Span::from_secs(60);
 /// A process that takes more turns than this is too busy for that, and gets the benefit of the doubt.
 const TURNS_MAX: u64 = 300_000;
 
-/// How often those turns are counted.
+/// How often the turns of a lingering process are counted.
 const POLL_INTERVAL: Span = Span::from_secs(1);
 
 /// Why a test lingers.
 #[derive(Clone, Debug)]
 pub(super) enum Reason {
-    /// This is its calm run, whose leftovers are recorded.
+    /// This is the test's calm run, whose leftovers are recorded.
     Calm,
-    /// It has passed, and usually leaves these behind.
+    /// The test has passed, and usually leaves these behind.
     Passed(Leftovers),
     /// A hostile network has kept the test from cleaning up. The value is what the test usually
     /// leaves behind.
     Disrupted(Leftovers),
-    /// It has failed while a goroutine is held, and may not have cleaned up. But that goroutine must not
-    /// panic when it goes on.
+    /// The test has failed while a goroutine is held, and may not have cleaned up. But that
+    /// goroutine must not panic when it goes on.
     Failed,
 }
 
@@ -70,9 +70,10 @@ pub(super) struct Linger {
     reason: Reason,
     /// The thread that has run the test.
     tid: u32,
-    /// The threads that cannot be its leftovers.
+    /// The threads that cannot be the test's leftovers.
     ignored: Vec<u32>,
-    /// The time of the run at which it has begun, in nanoseconds, and the machine's turns until then.
+    /// The time of the run at which the test has begun to linger, in nanoseconds, and the machine's
+    /// turns until then.
     began_at: u64,
     turns_before: u64,
     stage: Stage,

@@ -31,7 +31,7 @@ pub enum NativeRunner {
     Django {
         /// The command, up to and including `test`.
         words: Vec<String>,
-        /// Its further options and labels.
+        /// The command's further options and labels.
         options: Vec<String>,
     },
     /// `go test`.

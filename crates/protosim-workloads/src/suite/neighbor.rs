@@ -12,7 +12,7 @@ use protosim_kernel::Job;
 use super::launch::{Launch, Reporting, Scope};
 use super::plugin::{PluginEvent, Report, write_resume_file};
 
-/// What its process is started as.
+/// What the neighbor's process is started as.
 pub(super) const PURPOSE: Purpose = Purpose::Attached(0);
 
 /// Tells a plugin to give its process the ID of another worker. Tests use that to avoid clashes.
@@ -20,9 +20,9 @@ const VARIABLE: &str = "PROTOSIM_NEIGHBOR";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Its runner is on the way to the test.
+    /// The neighbor's runner is on the way to the test.
     Starting,
-    /// It waits for the run to begin.
+    /// The neighbor waits for the run to begin.
     Ready,
     Running,
     Exited,

@@ -20,7 +20,8 @@ const FOREIGN_DIRECTORIES: [&str; 4] =
 /// A panic with one of these words may report a deadline of the test, whichever file raises it.
 const DEADLINE_WORDS: [&str; 4] = ["deadline", "elapsed", "timed out", "timeout"];
 
-/// So may an exception with one of these, such as `queue.Empty` after a wait for an item.
+/// An exception with one of these words may report a deadline of the test, such as `queue.Empty`
+/// after a wait for an item.
 const EXPIRY_WORDS: [&str; 4] = ["Empty", "Full", "Expire", "expire"];
 
 /// The errors that the runtimes of Python, JavaScript and Java raise for a programming mistake, as
@@ -42,11 +43,12 @@ const MISTAKES: [&str; 11] = [
 /// A panic or an exception that comes from the code under test.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LibraryError {
-    /// The name of the source file that has raised it.
+    /// The name of the source file that has raised the panic or exception.
     pub file: String,
-    /// Its report.
+    /// The report of the panic or exception.
     pub text: String,
-    /// Whether no correct library raises it on purpose, not even after it has lost a connection.
+    /// Whether no correct library raises this error on purpose, not even after it has lost a
+    /// connection.
     pub is_mistake: bool,
 }
 

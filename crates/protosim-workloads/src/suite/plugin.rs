@@ -32,7 +32,7 @@ pub(super) struct Report {
     #[serde(default)]
     pub(super) text: String,
     pub(super) file: Option<String>,
-    /// Whether its error is that of the latest [`FAILED_CHECK`].
+    /// Whether the report's error is that of the latest [`FAILED_CHECK`].
     #[serde(default)]
     pub(super) is_check: bool,
     /// What the plugin knows better than the kernel, which also sees the threads of a runtime.

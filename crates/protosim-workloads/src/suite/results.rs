@@ -15,7 +15,7 @@ pub(super) enum TestStatus {
     Running,
     Passed,
     Skipped,
-    /// With the output that explains it.
+    /// The test has failed, with the output that explains it.
     Failed(String),
 }
 

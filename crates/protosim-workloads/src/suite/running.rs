@@ -17,13 +17,14 @@ pub(super) struct Running {
     config: Arc<MachineConfig>,
     pub(super) console: Console,
     pub(super) panics: Panics,
-    /// Whether its test has waited in vain after a hostile fault, and is only examined now.
+    /// Whether the launch's test has waited in vain after a hostile fault, and is only examined
+    /// now.
     pub(super) is_given_up: bool,
-    /// The results from its plugin.
+    /// The results from the launch's plugin.
     pub(super) reported: Results,
     /// The reports of that plugin that wait for their answers.
     pub(super) unanswered: VecDeque<Report>,
-    /// How many tests it has been told to run, and whether it has had to skip any.
+    /// How many tests the launch has been told to run, and whether it has had to skip any.
     pub(super) tests_begun: u64,
     pub(super) has_skipped: bool,
     pub(super) has_collected: bool,

@@ -43,15 +43,15 @@ const REMEDIES: Remedies = Remedies {
 pub struct Standalone {
     /// The command as the user has typed it. Scenarios record it.
     pub command: String,
-    /// The programs that run its tests.
+    /// The programs that run the suite's tests.
     pub launches: Vec<Launch>,
-    /// Set if their runner can change the order of its tests.
+    /// Set if the runner can change the order of the suite's tests.
     pub native: Option<NativeRunner>,
-    /// The paths and contents of the files that they need, such as a plugin.
+    /// The paths and contents of the files that the `launches` need, such as a plugin.
     pub files: Vec<(String, String)>,
-    /// The days on which their certificates are valid, if they have any.
+    /// The days on which the tests' certificates are valid, if they have any.
     pub valid_days: Option<RangeInclusive<Date>>,
-    /// The simulated time after which they count as stuck.
+    /// The simulated time after which the tests count as stuck.
     pub within: Span,
     /// The longest time for which a seed starves a thread.
     pub max_delay: Span,

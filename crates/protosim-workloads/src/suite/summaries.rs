@@ -17,7 +17,8 @@ pub(super) struct Summaries {
     other_runs: usize,
     /// The number in the latest `Ran 3 tests` of `unittest`, which includes skipped tests.
     unittest_total: Option<u32>,
-    /// Its count of skips includes classes and subtests, so it can reach the total despite a pass.
+    /// Whether `unittest` has shown a passing test. Its count of skips includes classes and
+    /// subtests, so it can reach the total despite a pass.
     has_unittest_pass: bool,
 }
 

@@ -56,7 +56,7 @@ impl Selection {
 struct Group {
     tests: Vec<String>,
     servers: NodeSet,
-    /// `None` inside if they do not work without the other tests.
+    /// `None` inside if the group's tests do not work without the other tests.
     alone: OnceLock<Option<CalmRun>>,
 }
 

@@ -49,7 +49,8 @@ pub(super) struct Suite {
     pub(super) launches: Vec<Launch>,
     /// Set by the key `targeted`.
     pub(super) targeting: Option<Targeting>,
-    /// Whether Compose would start it before a dependency is ready. The simulator always waits.
+    /// Whether Compose would start the suite before a dependency is ready. The simulator always
+    /// waits.
     pub(super) may_start_early: bool,
 }
 
@@ -219,10 +220,10 @@ struct SuiteRun {
     injectors: Vec<Injector>,
     /// How long the clients have gone on after the faults.
     calm_time: Span,
-    /// Whether all of them were idle at the last poll.
+    /// Whether all clients were idle at the last poll.
     has_exited: bool,
     may_start_early: bool,
-    /// What they must be told before their first test.
+    /// What the clients must be told before their first test.
     messages: Vec<NodeCommand>,
     /// The only test that runs.
     test: Option<String>,

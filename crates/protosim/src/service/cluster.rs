@@ -41,7 +41,7 @@ pub(super) type NewModel = Box<dyn FnOnce(u8, u8) -> Arc<dyn Model>>;
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Executable {
-    /// Its name in reports, if not that of its file.
+    /// The program's name in reports, if not that of its file.
     pub(super) name: Option<&'static str>,
     words: Vec<String>,
     environment: Vec<(String, String)>,

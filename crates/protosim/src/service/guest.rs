@@ -52,7 +52,8 @@ pub(super) enum Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Turn {
     pub(super) number: usize,
-    /// The line that starts it, by which a machine notices that it has taken another path.
+    /// The line that starts the simulation, by which a machine notices that it has taken another
+    /// path.
     line: u32,
 }
 

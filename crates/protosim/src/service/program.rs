@@ -26,9 +26,9 @@ type Start<T> = Box<dyn Fn(Machine) -> T + Send + Sync>;
 /// One version of a server.
 #[expect(missing_debug_implementations, reason = "it has only functions")]
 pub enum Version {
-    /// The test calls it, to learn what to start.
+    /// The test calls this function, to learn what to start.
     Executable(Start<Executable>),
-    /// The machine calls it.
+    /// The machine calls this function.
     Function(Start<ExitCode>),
 }
 

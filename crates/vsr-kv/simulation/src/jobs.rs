@@ -17,7 +17,7 @@ use crate::promise::{broken, eventually, note};
 /// The most jobs of a run. Later ones would meet few faults.
 const JOBS_MAX: u32 = 2;
 
-/// These many entries make a checkpoint, and these many overwrite the whole log.
+/// This many entries make a checkpoint, and `WHOLE_LOG` entries overwrite the whole log.
 const CHECKPOINT: u64 = 1_100;
 const WHOLE_LOG: u64 = 2_500;
 

@@ -12,7 +12,7 @@ pub type Account = u8;
 pub enum Operation {
     /// Deposits money.
     Deposit {
-        /// The account that receives it.
+        /// The account that receives the money.
         to: Account,
         /// In the unit of the balances.
         amount: u32,
@@ -21,7 +21,7 @@ pub enum Operation {
     Transfer {
         /// The account that pays.
         from: Account,
-        /// The account that receives it.
+        /// The account that receives the money.
         to: Account,
         /// In the unit of the balances.
         amount: u32,

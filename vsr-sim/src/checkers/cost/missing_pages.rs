@@ -27,7 +27,7 @@ struct Transfer {
     began: Time,
     /// The checkpoint that the replica had when it began, unless it may have been writing one.
     own: Option<Checksum>,
-    /// The parts that it has requested since.
+    /// The parts that the replica has requested since the transfer began.
     requested: Vec<u32>,
 }
 

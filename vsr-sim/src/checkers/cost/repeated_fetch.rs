@@ -42,11 +42,11 @@ pub(in crate::checkers) struct RepeatedFetch {
 struct Requested {
     data: Data,
     at: Time,
-    /// When it first arrived.
+    /// When the data first arrived.
     received_at: Option<Time>,
-    /// Whether it was requested again since then, and has not arrived again.
+    /// Whether the data was requested again since it first arrived, and has not arrived again.
     is_awaited: bool,
-    /// How often it was requested and received again.
+    /// How often the data was requested and received again.
     repetitions: u32,
 }
 

@@ -44,21 +44,22 @@ struct Transfer {
     requested_at: Time,
     /// The replicas that have supplied pieces.
     sources: ReplicaSet,
-    /// When one of them last did.
+    /// When one of the `sources` last supplied a piece.
     supplied_at: Time,
     /// When the replica restored the checkpoint.
     completed_at: Option<Time>,
     /// Whether the replica has asked a source for the log after the checkpoint, or for a later one.
     has_asked: bool,
-    /// Whether it has shown that it has entries after the checkpoint. Its disk may still lack them.
+    /// Whether the replica has shown that it has entries after the checkpoint. Its disk may still
+    /// lack them.
     has_log: bool,
     /// The last operation after the checkpoint that the replica has received from the primary of
     /// its view since it restored the checkpoint.
     offered: Option<OpNumber>,
-    /// How often it has asked a source for headers or for corrupt entries. Until the checkpoint is
-    /// written, they are those of its old log.
+    /// How often the replica has asked a source for headers or for corrupt entries. Until the
+    /// checkpoint is written, they are those of its old log.
     log_requests: u32,
-    /// When it last asked for corrupt entries. The requests of one moment count once.
+    /// When the replica last asked for corrupt entries. The requests of one moment count once.
     entries_requested_at: Time,
     /// How many checkpoints the replica has given up for newer ones since it last completed one.
     given_up: u32,

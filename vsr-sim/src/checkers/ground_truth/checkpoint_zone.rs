@@ -19,7 +19,8 @@ pub(super) struct CheckpointZone {
     named: Option<Checkpoint>,
     /// The bytes of the named checkpoint.
     extents: Vec<Range<u64>>,
-    /// The bytes that were written since it was named. They belong to the next checkpoint.
+    /// The bytes that were written since the superblock named its checkpoint. They belong to the
+    /// next checkpoint.
     next_extents: Vec<Range<u64>>,
 }
 

@@ -58,7 +58,7 @@ struct OpenSession {
     session: Session,
     /// The last request that was executed.
     request: RequestNumber,
-    /// The operation that executed it.
+    /// The operation that executed the session's last request.
     active_in: OpNumber,
     /// When that was committed.
     active_at: Time,
@@ -68,7 +68,7 @@ struct OpenSession {
 #[derive(Clone, Copy, Debug)]
 pub(in super::super) struct Evicted {
     pub(in super::super) client: ClientId,
-    /// When its last request was committed.
+    /// When the session's last request was committed.
     pub(in super::super) active_at: Time,
     /// The operation of the registration.
     pub(in super::super) by: OpNumber,

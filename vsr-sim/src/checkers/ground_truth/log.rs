@@ -72,7 +72,8 @@ pub(in super::super) struct Claim {
 pub(in super::super) struct Committed {
     /// The committed entry.
     pub(in super::super) checksum: Checksum,
-    /// The claim that showed it. Its operation may be a later one.
+    /// The claim that showed that the operation was committed. The claim's operation may be a later
+    /// one.
     pub(in super::super) claim: Claim,
     pub(in super::super) at: Time,
 }
@@ -102,13 +103,13 @@ pub(in super::super) struct ExpectedCheckpoint {
 /// The effect of a committed entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) enum Effect {
-    /// It opens a session.
+    /// The entry opens a session.
     Registered,
-    /// It reaches the service.
+    /// The entry reaches the service.
     Applied,
-    /// Nothing: its session was evicted, or it is not the session's next request.
+    /// Nothing: the entry's session was evicted, or it is not the session's next request.
     Nothing,
-    /// Nothing: its request was executed before.
+    /// Nothing: the entry's request was executed before.
     Repeated,
 }
 
@@ -144,8 +145,8 @@ fn requests_of(header: &Header, body: &[u8]) -> Vec<Header> {
 pub(in super::super) struct OpFacts {
     /// All entries that were seen with this number.
     headers: Vec<Header>,
-    /// Which view's log contains which of them. Complete until the operation is committed; then
-    /// only contradictions are added.
+    /// Which view's log contains which of the `headers`. Complete until the operation is committed;
+    /// then only contradictions are added.
     views: Vec<(ViewNumber, Checksum)>,
     /// The requests of each entry that is a batch, by the checksum of the entry.
     batches: Vec<(Checksum, Vec<Header>)>,

@@ -66,7 +66,7 @@ pub(super) struct ReplicaFacts {
     lost_disk: Option<Box<Disk>>,
     /// The identity of the disk, if it is an old copy of one that took part.
     old_copy: DiskId,
-    /// The identities of the disks on which it has restarted.
+    /// The identities of the disks on which the replica has restarted.
     pub(super) started_disks: Vec<DiskId>,
     /// The newest checkpoint that was ever intact on any disk of the replica.
     checkpoint_max: OpNumber,
@@ -81,7 +81,7 @@ pub(super) struct ReplicaFacts {
     pub(super) booted_at: Time,
     /// How many writes are in flight.
     pub(super) writes_in_flight: u32,
-    /// Where its state is wrong, if a fault has ever changed it outside the log.
+    /// Where the replica's state is wrong, if a fault has ever changed it outside the log.
     pub(super) wrong_state: Option<WrongIn>,
     /// Whether this incarnation has sent anything.
     pub(super) has_sent: bool,

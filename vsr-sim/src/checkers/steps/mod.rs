@@ -82,7 +82,7 @@ struct Process {
     disk_requests: u32,
     /// When the disk last finished something, or had nothing to do.
     disk_answered: Instant,
-    /// Whether its start has found corrupt entries or a corrupt checkpoint.
+    /// Whether the start of the process has found corrupt entries or a corrupt checkpoint.
     is_damaged: bool,
     view: InView,
 }

@@ -45,7 +45,7 @@ pub(super) struct Timeouts {
     since: [Option<Instant>; DUTIES],
     /// The last operation that a backup knows to be committed in this view.
     committed: OpNumber,
-    /// The last operation that it has kept after a gap.
+    /// The last operation that the backup has kept after a gap.
     ahead: OpNumber,
     has_promised: bool,
     is_head_uncertain: bool,

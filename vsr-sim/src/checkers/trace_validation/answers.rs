@@ -11,7 +11,7 @@ use super::{TraceValidator, Validated, mismatch};
 pub(super) struct Answer {
     pub(super) from: ReplicaIndex,
     view: View,
-    /// The operation whose result it shows, or zero.
+    /// The operation whose result the message shows, or zero.
     op: OpNumber,
 }
 

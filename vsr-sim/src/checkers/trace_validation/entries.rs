@@ -94,7 +94,8 @@ impl Entries {
     }
 }
 
-/// These replicas, with the disks that `header` names. A replica without one has its first disk.
+/// The voters for `replicas`, with the disks that `header` names. A replica without one has its
+/// first disk.
 fn voters(header: &Header, replicas: ReplicaSet) -> impl Iterator<Item = Voter> {
     replicas.iter().map(ReplicaIndex::index).map(|replica| {
         let named = header.disks[replica];

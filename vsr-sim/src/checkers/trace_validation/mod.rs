@@ -45,13 +45,14 @@ pub struct TraceValidator {
 #[derive(Debug, Default)]
 struct Process {
     output: Output,
-    /// The messages that have reached it, for its current view and later ones.
+    /// The messages that have reached the process, for its current view and later ones.
     received: BTreeMap<View, Messages>,
-    /// Its numbers after the last step. Most steps change none of them.
+    /// The process's numbers after the last step. Most steps change none of them.
     numbers: Option<(u64, [OpNumber; 4])>,
-    /// Whether it has replaced an earlier process, and the specification does not know that yet.
+    /// Whether the process has replaced an earlier process, and the specification does not know
+    /// that yet.
     has_restarted: bool,
-    /// Whether it has halted in an earlier step.
+    /// Whether the process has halted in an earlier step.
     has_halted: bool,
 }
 

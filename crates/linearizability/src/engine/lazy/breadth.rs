@@ -15,7 +15,7 @@ pub(crate) struct Breadth {
     /// The configurations of this level, and the number of them that were expanded.
     current: Set,
     expanded: usize,
-    /// The configurations after its return.
+    /// The configurations after the return of this level.
     next: Set,
     /// For each configuration of a set: its last node, and the last write if no operation has read
     /// it.

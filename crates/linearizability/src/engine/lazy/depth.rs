@@ -17,7 +17,7 @@ struct Waiting {
     level: usize,
     state: u32,
     unread: u32,
-    /// The last node of its path.
+    /// The last node of the configuration's path.
     node: u32,
 }
 

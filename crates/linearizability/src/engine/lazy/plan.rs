@@ -8,27 +8,27 @@ use crate::engine::space::Space;
 /// The known behaviour of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// It changes nothing. The register must have this value.
+    /// The operation changes nothing. The register must have this value.
     Read(Option<u32>),
-    /// It writes this value unconditionally.
+    /// The operation writes this value unconditionally.
     Write(u32),
-    /// It replaces the first value by the second, different one.
+    /// The operation replaces the first value by the second, different one.
     Swap(u32, u32),
-    /// Only the transition table knows it.
+    /// Only the transition table knows the operation's behaviour.
     Other,
 }
 
 /// An operation in the search. Items are numbered by time of call.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Item {
-    /// Its position in the problem.
+    /// The operation's position in the problem.
     pub(super) operation: u32,
     pub(super) class: u32,
     pub(super) kind: Kind,
-    /// Its bit. The bits of open operations are reused after their returns. Pending operations have
-    /// their own bits.
+    /// The operation's bit. The bits of open operations are reused after their returns. Pending
+    /// operations have their own bits.
     pub(super) bit: u32,
-    /// The level of its return. `NONE` for a pending operation.
+    /// The level of the operation's return. `NONE` for a pending operation.
     pub(super) level: u32,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Item {
 pub(super) struct Level {
     /// The operation that returns.
     pub(super) item: u32,
-    /// The number of items that are called before it.
+    /// The number of items that are called before this return.
     pub(super) called: u32,
 }
 

@@ -28,11 +28,11 @@ pub(super) struct Child {
     pub(super) state: u32,
     /// An open write that no operation has read, or `NONE`.
     pub(super) unread: u32,
-    /// Whether it is past the return of this level.
+    /// Whether the successor is past the return of this level.
     pub(super) passed: bool,
-    /// Whether it uses another pending operation.
+    /// Whether the successor uses another pending operation.
     pub(super) is_pending: bool,
-    /// The range of its operations in the batch.
+    /// The range of the successor's operations in the batch.
     pub(super) operations: (usize, usize),
 }
 

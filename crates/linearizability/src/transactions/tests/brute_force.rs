@@ -27,7 +27,7 @@ pub(super) fn satisfies(record: &Record, level: Level) -> bool {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Waiting,
-    /// It started after this many commits.
+    /// The transaction started after this many commits.
     Started(usize),
     Committed,
 }

@@ -15,7 +15,7 @@ const PROTOSIM: &str = env!("CARGO_BIN_EXE_protosim");
 /// A directory below `target/tmp`. It stays after the test, so that a failure can be inspected.
 pub(crate) struct Project {
     pub(crate) directory: PathBuf,
-    /// The directories that precede the usual `PATH` of its commands.
+    /// The directories that precede the usual `PATH` of the project's commands.
     pub(super) programs: Vec<PathBuf>,
 }
 

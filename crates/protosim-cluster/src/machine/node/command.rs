@@ -47,11 +47,11 @@ pub enum NodeCommand {
 /// What a command has printed on a machine, and how it has ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Execution {
-    /// The lines of its standard output.
+    /// The lines of the command's standard output.
     pub stdout: Vec<String>,
-    /// The lines of its standard error.
+    /// The lines of the command's standard error.
     pub stderr: Vec<String>,
-    /// `None` while it runs.
+    /// `None` while the command runs.
     pub exit: Option<Exit>,
 }
 

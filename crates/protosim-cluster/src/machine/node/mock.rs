@@ -27,7 +27,7 @@ struct Announcement {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PendingRequest {
     job: Job,
-    /// The uptime at which it gets its answer.
+    /// The uptime at which the request gets its answer.
     pub(super) due: u64,
 }
 

@@ -56,7 +56,7 @@ pub struct Node {
     /// At most one for each workload.
     pub(crate) agents: Vec<Box<dyn Agent>>,
     pub(crate) run_context: Rc<RunContext>,
-    /// Its packets that were under way at the end of the boot. The run sends them again.
+    /// The machine's packets that were under way at the end of the boot. The run sends them again.
     pub(crate) in_flight: Vec<(NodeIndex, Message)>,
     /// The system calls that no observer has taken yet.
     pub(crate) syscalls: RefCell<Vec<String>>,
@@ -65,7 +65,7 @@ pub struct Node {
     pub(crate) crash_point: Option<String>,
     /// Whether the last step has sent data to a client.
     pub(crate) has_replied: bool,
-    /// How often it has received [`NodeCommand::Exec`].
+    /// How often the machine has received [`NodeCommand::Exec`].
     pub executions: u32,
     /// The result of the last one.
     pub execution: Execution,
@@ -78,16 +78,16 @@ pub struct Node {
     outages: Outages,
     /// Both directions of each connection that was dropped for being idle.
     dropped_streams: BTreeMap<(u32, u32), idle::Dropped>,
-    /// The skipped time that its monotonic clock has followed.
+    /// The skipped time that the machine's monotonic clock has followed.
     skipped: Span,
     catch_up_budget: idle::CatchUpBudget,
     /// Only a mock has one.
     pending_request: Option<mock::PendingRequest>,
     pub(crate) sanitizer_reports: sanitizer::Reports,
-    /// Its DNS lookups that wait for an answer.
+    /// The machine's DNS lookups that wait for an answer.
     queries: Queries,
-    /// Packets for its own kernel that bypass the network, each with the uptime at which it is due:
-    /// ICMP errors, and the responses of agents.
+    /// Packets for the machine's own kernel that bypass the network, each with the uptime at which
+    /// it is due: ICMP errors, and the responses of agents.
     local_replies: VecDeque<(u64, Packet)>,
     /// The node's clock at the start of the run.
     began: LocalTime,
@@ -178,7 +178,7 @@ impl Node {
         self.agents.iter().find_map(|agent| <dyn Any>::downcast_ref(&**agent))
     }
 
-    /// Its simulated Linux.
+    /// The machine's simulated Linux.
     pub const fn kernel(&self) -> &kernel::Machine {
         &self.machine.kernel
     }

@@ -26,13 +26,13 @@ use crate::machine::provision;
 pub struct Message {
     /// The packet itself.
     pub packet: Packet,
-    /// The machine that has sent it.
+    /// The machine that has sent the packet.
     pub sender: NodeIndex,
     /// A hash of the sender and that input. The network derives its random decisions from it.
     pub(super) identity: u64,
     /// The addresses that the sender has used. The packet has the fixed ones of both machines.
     ends: Ends,
-    /// Its meaning within its connection.
+    /// The packet's meaning within its connection.
     pub annotation: Annotation,
 }
 

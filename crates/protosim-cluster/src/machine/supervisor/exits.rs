@@ -24,7 +24,7 @@ const SIGKILL: Signal = Signal(9);
 /// A process that has died of a fault, or has aborted.
 pub(crate) struct Crash {
     pub(crate) job: Job,
-    /// The path of its executable.
+    /// The path of the process's executable.
     pub(crate) program: String,
     pub(crate) has_parent: bool,
     pub(crate) signal: Signal,
@@ -34,11 +34,11 @@ pub(crate) struct Crash {
 /// A program that an agent has started, after its exit.
 #[derive(Debug)]
 pub struct Exited {
-    /// What it was started as.
+    /// What the program was started as.
     pub purpose: Purpose,
-    /// Its command.
+    /// The program's command.
     pub program: Arc<Program>,
-    /// How it has ended.
+    /// How the program has ended.
     pub exit: Exit,
     tail: Tail,
 }
@@ -49,7 +49,7 @@ impl Exited {
         Part::log(self.tail.excerpt()).to_string()
     }
 
-    /// Whether it has exited with 0.
+    /// Whether the program has exited with 0.
     pub fn is_success(&self) -> bool {
         self.exit == Exit::Code(0)
     }

@@ -93,15 +93,15 @@ impl Purpose {
 struct Task {
     purpose: Purpose,
     program: Arc<Program>,
-    /// Its last lines of output, for the report of a failure.
+    /// The task's last lines of output, for the report of a failure.
     tail: Tail,
-    /// Whether it is a service that has logged the line of `ready.log`.
+    /// Whether the task is a service that has logged the line of `ready.log`.
     has_logged_ready: bool,
     /// Whether the program may end by itself, and is then started again.
     may_exit: bool,
-    /// The panic that it is reporting. `None` if it may panic.
+    /// The panic that the task is reporting. `None` if it may panic.
     panic: Option<Panic>,
-    /// When its grace period ends, or its timeout if it is a probe.
+    /// When the task's grace period ends, or its timeout if it is a probe.
     killed_at: Option<u64>,
 }
 
@@ -153,15 +153,16 @@ pub struct Supervisor {
     pub(crate) excused_exits: BTreeMap<String, u64>,
     /// When a connection was last reset or refused.
     pub(crate) last_reset: Option<u64>,
-    /// The named values that its programs have published for invariants.
+    /// The named values that the machine's programs have published for invariants.
     pub(crate) facts: Facts,
-    /// `None` unless it is a server with an image.
+    /// `None` unless the machine is a server with an image.
     pub(crate) lifecycle: Option<Lifecycle>,
     /// The code locations at which a stall has held a thread.
     pub(crate) held_at: BTreeSet<&'static str>,
-    /// The faults that its programs have run into during the current step, such as a disk error.
+    /// The faults that the machine's programs have run into during the current step, such as a disk
+    /// error.
     pub encountered: Vec<FaultKind>,
-    /// Whether it has reported a violation that ends the run.
+    /// Whether the supervisor has reported a violation that ends the run.
     has_failed: bool,
     /// The number of setup steps that have succeeded.
     steps_done: usize,

@@ -14,9 +14,9 @@ const SHELLS: [&str; 6] = ["ash", "bash", "busybox", "dash", "sh", "zsh"];
 
 #[derive(Clone, Debug)]
 pub(super) struct KilledProcess {
-    /// The path of its executable.
+    /// The path of the process's executable.
     program: String,
-    /// The monotonic clock at its death.
+    /// The monotonic clock at the process's death.
     at: u64,
 }
 

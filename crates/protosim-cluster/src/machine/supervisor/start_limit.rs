@@ -20,7 +20,7 @@ pub(super) struct StartLimit {
     system: InitSystem,
     /// The starts that count towards the limit.
     starts: u32,
-    /// When the first of them has happened.
+    /// When the first start that counts towards the limit has happened.
     first_start: u64,
 }
 

@@ -49,7 +49,7 @@ struct ActiveFault {
     kind: FaultKind,
     nodes: NodeSet,
     awaited: Awaited,
-    /// [`Time::MAX`] while it lasts.
+    /// [`Time::MAX`] while the fault lasts.
     until: Time,
 }
 
@@ -57,7 +57,7 @@ struct ActiveFault {
 struct Activity {
     is_standalone: bool,
     last_work: Option<Time>,
-    /// The machines with which it has exchanged traffic.
+    /// The machines with which this one has exchanged traffic.
     peers: NodeSet,
     /// The kernel's counters after the last step.
     turns: u64,

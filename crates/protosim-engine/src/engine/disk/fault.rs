@@ -25,7 +25,7 @@ pub enum DiskFault {
         zone: Zone,
         /// Selects the sectors.
         target: CorruptionTarget,
-        /// What happens to them.
+        /// What happens to the sectors.
         how: Corruption,
         /// Decides the details, such as the bit that flips.
         dice: Dice,

@@ -34,7 +34,7 @@ pub struct DiskRates {
     pub crash_lost_ppm: u32,
     /// Per million writes lost in a crash: those that still reach the disk later.
     pub crash_late_ppm: u32,
-    /// The maximum delay of those.
+    /// The maximum delay of the writes that are lost in a crash, but still reach the disk later.
     pub crash_late: Span,
     /// Per million writes to sectors that may become corrupt: those that become corrupt once they
     /// are durable.

@@ -14,7 +14,7 @@ pub type DiskContent = Vec<(Zone, u64, Vec<u8>)>;
 pub struct Write {
     /// The node of the disk.
     pub node: NodeIndex,
-    /// The incarnation that requested it.
+    /// The incarnation that requested the write.
     pub incarnation: Incarnation,
     /// The token of the process.
     pub token: Token,
@@ -35,7 +35,7 @@ pub struct Write {
 pub struct Read {
     /// The node of the disk.
     pub node: NodeIndex,
-    /// The incarnation that requested it.
+    /// The incarnation that requested the read.
     pub incarnation: Incarnation,
     /// The token of the process.
     pub token: Token,
@@ -50,9 +50,9 @@ pub struct Read {
 /// The effect of a crash or a failure on a write under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resolution {
-    /// All of it is durable.
+    /// All of the write is durable.
     Kept,
-    /// None of it is durable.
+    /// None of the write is durable.
     Lost,
     /// Some sectors are new and the others are old.
     Torn {
@@ -61,8 +61,8 @@ pub enum Resolution {
         /// The number of old sectors, at least one.
         old: u32,
     },
-    /// None of it is durable yet. It will reach the disk later, except for sectors that are written
-    /// before.
+    /// None of the write is durable yet. It will reach the disk later, except for sectors that are
+    /// written before.
     Late,
 }
 
@@ -71,7 +71,7 @@ pub enum Resolution {
 pub struct DiskIncident {
     /// The node of the disk.
     pub node: NodeIndex,
-    /// The address space in which it happened.
+    /// The address space in which the fault happened.
     pub zone: Zone,
     /// The address of the first affected byte.
     pub offset: u64,

@@ -26,7 +26,7 @@ pub enum Part {
     },
     /// A stack trace.
     Stack {
-        /// Says whose stack it is.
+        /// Says whose stack this is.
         title: String,
         /// Innermost first.
         frames: Vec<String>,
@@ -35,14 +35,14 @@ pub enum Part {
     List {
         /// Says what is listed.
         title: Option<String>,
-        /// Its entries.
+        /// The entries of the list.
         items: Vec<ListItem>,
     },
     /// A table of labels and values.
     Table {
         /// Says what the values are.
         title: Option<String>,
-        /// Its rows.
+        /// The rows of the table.
         rows: Vec<Labeled>,
     },
     /// Events with their times.
@@ -66,18 +66,18 @@ pub enum Part {
     },
     /// The rows of a database that differ from the expected ones.
     Rows {
-        /// Says what they were compared with.
+        /// Says what the rows were compared with.
         title: String,
-        /// The first few of them.
+        /// The first few of the rows that differ.
         rows: Vec<DifferingRow>,
         /// How many more rows differ.
         omitted: usize,
     },
     /// Two values that should be equal.
     Values {
-        /// Their place in the dump of a store.
+        /// The place of the values in the dump of a store.
         path: String,
-        /// Each is labeled with its origin.
+        /// Each value is labeled with its origin.
         values: [Labeled; 2],
     },
     /// The usual cause and remedy of this kind of bug. No experiment has tested them.
@@ -90,9 +90,9 @@ pub enum Part {
 /// An entry of a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ListItem {
-    /// Its first line.
+    /// The entry's first line.
     pub text: String,
-    /// The lines below it.
+    /// The lines below the entry's first line.
     pub details: Vec<String>,
 }
 
@@ -101,16 +101,16 @@ pub struct ListItem {
 pub struct Labeled {
     /// For example, the name of a column.
     pub label: String,
-    /// It may be abridged.
+    /// The value, which may be abridged.
     pub value: String,
 }
 
 /// An event of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TimedLine {
-    /// Its virtual time.
+    /// The event's virtual time.
     pub at_ns: u64,
-    /// Where it comes from, such as the name of a machine.
+    /// Where the event comes from, such as the name of a machine.
     pub source: Option<String>,
     /// What happened.
     pub text: String,
@@ -119,11 +119,11 @@ pub struct TimedLine {
 /// An operation in the history of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TimedOperation {
-    /// The virtual time of its call.
+    /// The virtual time of the operation's call.
     pub call_ns: u64,
-    /// The virtual time of its answer, if it got one.
+    /// The virtual time of the operation's answer, if it got one.
     pub return_ns: Option<u64>,
-    /// The number of its client.
+    /// The number of the operation's client.
     pub client: u8,
     /// The request and its answer.
     pub text: String,
@@ -134,9 +134,9 @@ pub struct TimedOperation {
 pub struct SideStep {
     /// The index of the activity in `sides`.
     pub side: usize,
-    /// What it does.
+    /// What the step does.
     pub text: String,
-    /// How to draw it.
+    /// How to draw the step.
     #[serde(default)]
     pub role: StepRole,
 }
@@ -148,22 +148,22 @@ pub enum StepRole {
     /// The activity does something, such as a statement.
     #[default]
     Action,
-    /// It stands still until its next step.
+    /// The activity stands still until its next step.
     Wait,
-    /// It gets an error.
+    /// The activity gets an error.
     Error,
-    /// It ends.
+    /// The activity ends.
     End,
 }
 
 /// A row of a database that is not as expected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DifferingRow {
-    /// The name of its table.
+    /// The name of the row's table.
     pub table: String,
-    /// The cells by which a reader recognizes it.
+    /// The cells by which a reader recognizes the row.
     pub cells: Vec<Labeled>,
-    /// How it differs.
+    /// How the row differs.
     pub change: RowChange,
 }
 
@@ -171,11 +171,11 @@ pub struct DifferingRow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum RowChange {
-    /// It should not exist.
+    /// The row should not exist.
     Extra,
-    /// It should exist.
+    /// The row should exist.
     Missing,
-    /// It has wrong values.
+    /// The row has wrong values.
     Changed {
         /// The wrong values in the row.
         cells: Vec<CellChange>,
@@ -185,7 +185,7 @@ pub enum RowChange {
 /// A wrong value in a row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CellChange {
-    /// The name of its column.
+    /// The name of the value's column.
     pub column: String,
     /// The wrong value.
     pub found: String,
@@ -209,7 +209,7 @@ impl Part {
         Self::Log { lines: lines.into_iter().map(Into::into).collect() }
     }
 
-    /// Whether it has nothing to show below its title.
+    /// Whether the part has nothing to show below its title.
     pub(super) const fn is_empty(&self) -> bool {
         match self {
             Self::Prose { text } | Self::Preformatted { text } | Self::Fix { text } => {

@@ -88,7 +88,7 @@ struct Band {
 /// The row of a message or a write that has not ended yet.
 #[derive(Clone, Copy, Debug)]
 struct OpenRow {
-    /// The index of its first number.
+    /// The index of the row's first number.
     offset: usize,
     began: Time,
 }

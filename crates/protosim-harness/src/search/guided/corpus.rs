@@ -37,18 +37,18 @@ pub(super) struct BranchPoint {
 /// What the search knows of one abstract state.
 #[derive(Debug, Default)]
 struct State {
-    /// The number of runs that have visited it, or were meant to.
+    /// The number of runs that have visited the state, or were meant to.
     visits: u64,
-    /// The fewest events in which a run has reached it.
+    /// The fewest events in which a run has reached the state.
     events: u64,
-    /// `None` while runs have reached it only after their faults had stopped.
+    /// `None` while runs have reached the state only after their faults had stopped.
     point: Option<BranchPoint>,
 }
 
 /// The abstract states that a search has seen, and a way to each.
 #[derive(Debug)]
 pub(super) struct Corpus {
-    /// By [`StateId`]: its index in `states`.
+    /// The index in `states` of each [`StateId`].
     indexes: Vec<Option<u32>>,
     states: Vec<State>,
     /// By aspect: the indexes of the states that have a branch point.

@@ -89,7 +89,7 @@ struct Shared {
     files: Vec<PathBuf>,
     /// The saved runs that must stay although they are no parents: they fail, or could not be read.
     unusable: Vec<PathBuf>,
-    /// How many of those could not be read.
+    /// How many of the `unusable` runs could not be read.
     skipped: u64,
 }
 

@@ -12,13 +12,13 @@ use super::pool::{Chain, chains, has_only_faults};
 /// A run up to the last moment at which a branch may begin.
 #[derive(Debug)]
 pub(super) struct Parent {
-    /// Its faults stop at that moment.
+    /// The run's scenario, whose faults stop at the last moment at which a branch may begin.
     pub(super) scenario: Scenario,
-    /// By step: when it began, if it did.
+    /// When each step began, if it did.
     begun: Vec<Option<Time>>,
     /// The chains of faults that had not begun by that moment.
     pending: Vec<Chain>,
-    /// The file from which it was read.
+    /// The file from which the run was read.
     pub(super) file: Option<PathBuf>,
     _counter: Arc<()>,
 }

@@ -46,7 +46,7 @@ pub(super) struct Planner {
     /// The saved runs that have not been repeated yet.
     pub(super) stored: Vec<PathBuf>,
     pool: FaultPool,
-    /// Jobs share it, so that they can compare seeds on their own threads.
+    /// Jobs share this record of the effort, so that they can compare seeds on their own threads.
     effort: Arc<Effort>,
     stream: Stream,
     /// The number of seeds that have been planned.

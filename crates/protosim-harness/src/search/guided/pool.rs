@@ -34,7 +34,7 @@ pub(super) fn has_only_faults(chain: &[UntypedStep]) -> bool {
 /// Chains of faults, by the kind of their first step.
 #[derive(Debug, Default)]
 pub(super) struct FaultPool {
-    /// By kind: its index in `kinds`.
+    /// The index in `kinds` of each kind.
     indexes: BTreeMap<u64, usize>,
     kinds: Vec<Vec<Chain>>,
     /// Chains of all kinds, each as often as seeds draw it.

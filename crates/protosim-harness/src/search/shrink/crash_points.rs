@@ -21,7 +21,7 @@ const STOPS_MAX: usize = 3;
 
 /// A stop that strikes just after a crash point.
 struct Stop {
-    /// Its index among the scenario's steps.
+    /// The stop's index among the scenario's steps.
     index: usize,
     at: Time,
     /// Waits for that crash point.

@@ -69,7 +69,7 @@ type Pass<'a> = search::Pass<'a, Scenario>;
 pub struct Shrunk {
     /// The smallest scenario found that fails in the same way.
     pub scenario: Scenario,
-    /// How it fails.
+    /// How the shrunk scenario fails.
     pub outcome: Outcome,
     /// What has led to that.
     pub explanation: Explanation,
@@ -90,7 +90,7 @@ pub struct Shrunk {
 /// Why a scenario was not shrunk.
 #[derive(Clone, Debug)]
 pub enum NotShrunk {
-    /// It has no finding that is wanted.
+    /// The scenario has no finding that is wanted.
     Passes(Box<Outcome>),
     /// The same scenario gave different runs. The simulator or the code under test is not
     /// deterministic.

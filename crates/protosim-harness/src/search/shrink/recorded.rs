@@ -167,7 +167,7 @@ fn only_selector<E>(action: &mut Action<E>) -> Option<&mut Selector> {
 struct SentRequest {
     at: Time,
     client: NodeIndex,
-    /// As it is written in a scenario file.
+    /// The operation, as it is written in a scenario file.
     operation: String,
 }
 

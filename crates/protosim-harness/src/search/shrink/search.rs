@@ -108,7 +108,7 @@ pub enum End {
     Shortest,
     /// The runs or their costs reached the limit.
     Spent,
-    /// [`Budget::is_over`] ended it.
+    /// [`Budget::is_over`] ended the search.
     Stopped,
 }
 
@@ -123,9 +123,9 @@ struct Queued<C> {
 pub struct Progress<'a, C> {
     /// The smallest case so far.
     pub best: &'a C,
-    /// Whether this run has found it.
+    /// Whether this run has found the `best` case.
     pub has_improved: bool,
-    /// The cost of running it.
+    /// The cost of running the `best` case.
     pub cost: u64,
     /// The number of runs so far.
     pub runs: u64,

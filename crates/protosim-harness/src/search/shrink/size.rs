@@ -32,7 +32,7 @@ struct Counter {
     has_healed: bool,
     /// The clients that gave up a request after the faults had stopped.
     refused: NodeSet,
-    /// Their requests since then.
+    /// The number of requests that the clients in `refused` have made since they gave up.
     retries: u64,
 }
 
@@ -74,7 +74,7 @@ impl Size {
         (outcome, size)
     }
 
-    /// Whether it is smaller in any respect.
+    /// Whether this size is smaller than `other` in any respect.
     pub(crate) const fn is_smaller_than(&self, other: &Self) -> bool {
         self.faults < other.faults || self.requests < other.requests || self.events < other.events
     }

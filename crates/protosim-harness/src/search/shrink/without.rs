@@ -17,7 +17,7 @@ pub struct Part {
     pub content: Value,
     /// The part in words. Empty for a client.
     pub text: String,
-    /// The scenario without it.
+    /// The scenario without this part.
     pub rest: Scenario,
 }
 

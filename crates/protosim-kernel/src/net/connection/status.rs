@@ -41,7 +41,8 @@ impl ConnectionStatus {
 }
 
 impl Connection {
-    /// Its own tag and its peer's, if it was accepted and nothing has arrived for `timeout`.
+    /// The connection's own tag and its peer's, if it was accepted and nothing has arrived for
+    /// `timeout`.
     pub(in crate::net) fn tags_if_idle(&self, now: Nanos, timeout: Nanos) -> Option<(u32, u32)> {
         let is_idle =
             self.state == State::Established && now.saturating_sub(self.heard_at) >= timeout;

@@ -35,20 +35,20 @@ pub(in crate::net) const TIME_WAIT_LENGTH: Nanos = 60 * SECOND;
 /// A timer of a connection, on the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub struct SlowTimer {
-    /// The end that has it.
+    /// The end that has the timer.
     pub connection: ConnectionStatus,
-    /// What it does.
+    /// What the timer does.
     pub kind: SlowTimerKind,
-    /// When it expires.
+    /// When the timer expires.
     pub at: u64,
 }
 
 /// What a [`SlowTimer`] does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlowTimerKind {
-    /// It probes an idle connection.
+    /// The timer probes an idle connection.
     Keepalive,
-    /// It sends data again that has been lost several times.
+    /// The timer resends data that has been lost several times.
     Retransmission,
 }
 

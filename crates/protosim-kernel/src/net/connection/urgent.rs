@@ -25,7 +25,7 @@ enum UrgentByte {
     /// The urgent pointer has arrived ahead of the byte.
     Announced,
     Arrived(u8),
-    /// The program has received it with `MSG_OOB`.
+    /// The program has received the urgent byte with `MSG_OOB`.
     Taken,
 }
 

@@ -73,7 +73,7 @@ struct Binding {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Status {
     shutdown: Shutdown,
-    /// Whether it has so much unread data that the other end must keep the rest.
+    /// Whether this end has so much unread data that the other end must keep the rest.
     is_full: bool,
 }
 

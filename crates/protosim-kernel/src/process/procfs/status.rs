@@ -30,7 +30,7 @@ struct SignalMasks {
 }
 
 impl Task<'_> {
-    /// Its parent, its group and its session.
+    /// The task's parent, group and session.
     fn relatives(&self) -> [Pid; 3] {
         self.process
             .map_or([0, INIT, INIT], |process| [process.parent, process.group, process.session])

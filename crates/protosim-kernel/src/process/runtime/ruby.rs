@@ -65,7 +65,7 @@ pub(super) struct Ruby {
 enum Switch {
     /// The thread is on its way to its next interrupt check.
     Requested,
-    /// It is in that check, which its stack pointer identifies.
+    /// The thread is in the interrupt check, which its stack pointer identifies.
     Ticking { stack_pointer: u64, flags_address: u64, rounds: u32 },
 }
 

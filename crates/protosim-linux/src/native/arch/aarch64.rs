@@ -26,7 +26,7 @@ use crate::native::mailbox::{PAGE, PREEMPT, STEP_FLAG};
 use crate::native::module::Detours;
 use crate::native::stub::Stub;
 
-/// The CPU stops before it.
+/// The breakpoint instruction. The CPU stops before it.
 pub(crate) const BREAKPOINT: [u8; 4] = Instruction::BREAKPOINT.0.to_le_bytes();
 /// The bytes by which the program counter has passed a breakpoint when the thread stops.
 pub(super) const BREAKPOINT_ADVANCE: u64 = 0;

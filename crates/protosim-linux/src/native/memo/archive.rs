@@ -198,7 +198,7 @@ impl Archive {
         }
     }
 
-    /// Whether it has the processes of any machine.
+    /// Whether the archive has the processes of any machine.
     pub(in crate::native) fn has_images(&self) -> bool {
         matches!(&self.state, State::Recording(recording) if !recording.blobs.is_empty())
     }

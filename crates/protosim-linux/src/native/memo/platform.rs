@@ -80,7 +80,7 @@ pub(in crate::native) struct Memoized {
     backlog: Vec<Deferred>,
     /// An estimate in bytes.
     backlog_size: usize,
-    /// Their state after the backlog.
+    /// The state of the processes after the backlog.
     state: Key,
     /// The newest address space, including those that exist only in the backlog.
     last_space: Space,

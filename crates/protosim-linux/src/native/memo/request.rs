@@ -103,7 +103,7 @@ pub(in crate::native) struct Effects {
     is_resuming: bool,
     /// For each breakpoint that can end the turn, the visits that remain until it does.
     visits: Vec<u64>,
-    /// The path and the offset of the spin loop that it has found.
+    /// The path and the offset of the spin loop that the turn has found.
     pub(super) spin_loop: Option<(String, u64)>,
 }
 

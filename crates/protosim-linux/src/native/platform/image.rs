@@ -57,7 +57,7 @@ struct SavedModule {
 pub(in crate::native) struct Image {
     modules: Vec<SavedModule>,
     shared: Vec<Chunk>,
-    /// The parts of it that the kernel has yet to compare with their files.
+    /// The parts of the shared memory that the kernel has yet to compare with their files.
     written: RangeSet<u64>,
     /// Each process with the number of its address space.
     spaces: Vec<(u32, Process)>,

@@ -59,7 +59,7 @@ struct Start {
 #[derive(Debug)]
 struct Deferred {
     request: Request,
-    /// The state after it.
+    /// The state after the request.
     state: Key,
     /// Only for a request that runs a turn.
     ending: Option<Ending>,

@@ -10,7 +10,7 @@ use memchr::memmem::Finder;
 
 #[derive(Debug)]
 pub(crate) struct Function {
-    /// The offsets of its code in the file.
+    /// The offsets of the function's code in the file.
     pub(crate) range: Range<u64>,
     /// The first instruction that each call executes once.
     pub(crate) entry: u64,
@@ -35,12 +35,13 @@ impl Function {
         self.range.end - self.range.start
     }
 
-    /// Its name in the source, without parameters.
+    /// The function's name in the source, without parameters.
     pub(crate) fn name(&self) -> &str {
         self.name.get_or_init(|| demangle(&self.symbol))
     }
 
-    /// Whether it may have a name with this [`hint`]. This is much faster than demangling.
+    /// Whether the function may have a name with this [`hint`]. This is much faster than
+    /// demangling.
     pub(super) fn mentions(&self, hint: &Finder<'_>) -> bool {
         !self.symbol.is_empty() && hint.find(self.symbol.as_bytes()).is_some()
     }

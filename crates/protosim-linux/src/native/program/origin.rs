@@ -11,9 +11,10 @@ use crate::native::elf::Elf;
 /// Where code comes from. Later variants are more likely to have the bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
-    /// It gets no breakpoint unless a scenario names it. Some runtimes copy their own code.
+    /// A runtime's code, which gets no breakpoint unless a scenario names it. Some runtimes copy
+    /// their own code.
     Runtime,
-    /// It runs one thread at a time, under a global lock.
+    /// An interpreter, which runs one thread at a time, under a global lock.
     Interpreter,
     Library,
     Own,

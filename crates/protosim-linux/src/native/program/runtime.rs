@@ -52,8 +52,10 @@ pub(super) fn bytecode_dispatches(program: &Program) -> Vec<u64> {
     }
 }
 
-/// These include the returns from the interpreter. A C method such as `Mutex#synchronize` checks
-/// for interrupts after its block, and no bytecode lies between that check and the block's own.
+/// The offsets of Ruby's bytecode dispatches, including the returns from the interpreter.
+///
+/// A C method such as `Mutex#synchronize` checks for interrupts after its block, and no bytecode
+/// lies between that check and the block's own.
 fn ruby_dispatches(program: &Program) -> Vec<u64> {
     let mut offsets = Vec::new();
     for function in program.functions() {

@@ -35,7 +35,7 @@ impl Message {
         }
     }
 
-    /// Whether it repeats or continues what its sender has just sent.
+    /// Whether the message repeats or continues what its sender has just sent.
     pub(super) fn is_continuation(&self) -> bool {
         match self.position {
             None => true,
@@ -44,7 +44,7 @@ impl Message {
         }
     }
 
-    /// Whether its sender speaks again after a pause, without having been asked.
+    /// Whether the message's sender speaks again after a pause, without having been asked.
     pub(super) fn is_unsolicited(&self) -> bool {
         matches!(self.position, Some(Position::AfterOwn(_))) && !self.is_continuation()
     }

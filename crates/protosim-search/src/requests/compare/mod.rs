@@ -37,7 +37,7 @@ pub(crate) struct Difference(pub(crate) Vec<Mismatch>);
 #[derive(Debug)]
 pub(crate) struct Mismatch {
     pub(crate) table: String,
-    /// The columns of its primary key.
+    /// The columns of the table's primary key.
     pub(crate) key: Vec<String>,
     pub(crate) row: Row,
     pub(crate) kind: MismatchKind,
@@ -47,7 +47,7 @@ pub(crate) struct Mismatch {
 pub(crate) enum MismatchKind {
     /// Only the trial has the row. A duplicate is like another row that the trial has written.
     Extra { is_duplicate: bool },
-    /// Only the expected trial has it.
+    /// Only the expected trial has the row.
     Missing,
     /// The expected trial has these other cells.
     Changed { expected: Row },

@@ -37,9 +37,9 @@ pub(crate) struct Target {
     pub(crate) test: Option<String>,
     /// Whether the suite got a redirect. A form that answers with 200 instead shows an error.
     pub(crate) redirects: bool,
-    /// Whether it has changed nothing in the suite, as its method promises.
+    /// Whether the request has changed nothing in the suite, as its method promises.
     pub(crate) only_reads: bool,
-    /// How often it has been sent since the state in which the suite has sent it.
+    /// How often the request has been sent since the state in which the suite has sent it.
     pub(crate) earlier_calls: usize,
 }
 
@@ -53,12 +53,12 @@ pub(crate) enum Link {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Query {
-    /// When the database got it, or would have.
+    /// When the database got the query, or would have.
     pub(crate) at: Time,
     pub(crate) sender: NodeIndex,
     pub(crate) link: Link,
     pub(crate) statement: Statement,
-    /// The line that has sent it, if a plugin knows that.
+    /// The line that has sent the query, if a plugin knows that.
     pub(crate) origin: Option<Origin>,
     pub(crate) is_held: bool,
     pub(crate) reply: Option<(Time, Reply)>,
@@ -83,10 +83,10 @@ pub(crate) struct Activity {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    /// Which request of the case it sends.
+    /// Which request of the case the call sends.
     pub(crate) side: usize,
     pub(crate) sent: Time,
-    /// When it got its response, and when its background tasks were done too.
+    /// When the call got its response, and when its background tasks were done too.
     pub(crate) ended: Option<Time>,
     pub(crate) finished: Option<Time>,
     pub(crate) response: Option<Response>,
@@ -170,7 +170,7 @@ pub(crate) enum Command {
     StopServing,
     /// Give the servers other random numbers.
     Reseed(u64),
-    /// Also change the generators that the suite's process has seeded already.
+    /// Change the random number generators that the suite's process has seeded already.
     ReseedSuite,
     HoldAt(Point),
     Send(usize),

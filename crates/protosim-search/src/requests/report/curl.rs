@@ -5,7 +5,7 @@ use std::net::SocketAddrV4;
 use protosim_engine::run::Description;
 use protosim_traffic::http::Request;
 
-/// `curl` sets these itself.
+/// `curl` sets these headers itself.
 const IMPLIED_HEADERS: [&str; 6] =
     ["host", "content-length", "transfer-encoding", "connection", "user-agent", "accept-encoding"];
 

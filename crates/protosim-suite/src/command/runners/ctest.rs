@@ -46,7 +46,7 @@ struct Listing {
 #[derive(Deserialize)]
 struct Test {
     name: String,
-    /// Empty if its executable does not exist.
+    /// Empty if the test's executable does not exist.
     #[serde(default)]
     command: Vec<String>,
     #[serde(default)]

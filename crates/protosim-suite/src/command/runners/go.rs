@@ -23,7 +23,7 @@ pub(super) const RUNNER: Runner = Runner { recognizes: |words| starts(words, &["
 /// `go test` omits the symbols that gdb needs.
 const KEEP_SYMBOLS: &str = "-ldflags=-s=false -w=false -compressdwarf=false";
 
-/// With these, `go` itself creates a file or leaves the test executable in the project.
+/// With these options, `go` itself creates a file or leaves the test executable in the project.
 const OUTPUT_OPTIONS: [&str; 8] = [
     "blockprofile",
     "c",

@@ -23,7 +23,7 @@ use protosim_workloads::suite::Reporting;
 use super::plan::{Plan, Process, file_name};
 
 struct Runner {
-    /// Whether it is responsible for a command.
+    /// Whether the runner is responsible for a command.
     recognizes: fn(&[String]) -> bool,
     /// Compiles the tests if the command would, and says how to run them.
     plan: fn(&[String], &HostEnvironment) -> Result<Plan, Diagnostic>,

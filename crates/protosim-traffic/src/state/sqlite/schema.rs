@@ -16,9 +16,9 @@ pub(super) struct Schema {
 
 struct Column {
     name: String,
-    /// Its value in the rows that are older than the column.
+    /// The column's value in the rows that are older than the column.
     default: Value,
-    /// Whether it becomes another name for the rowid if it is the whole primary key.
+    /// Whether the column becomes another name for the rowid if it is the whole primary key.
     can_alias_rowid: bool,
 }
 

@@ -67,7 +67,7 @@ struct Prepared {
 
 #[derive(Clone, Debug)]
 struct Pending {
-    /// The numbers of its statements that have no result yet.
+    /// The numbers of the statements that have no result yet.
     statements: VecDeque<u64>,
     has_text_rows: bool,
     expected: Expected,

@@ -41,7 +41,8 @@ enum Phase {
 #[derive(Clone, Debug)]
 struct Prepared {
     sql: Parsed,
-    /// The OIDs of its parameters' types, as far as either side has named them.
+    /// The OIDs of the types of the prepared statement's parameters, as far as either side has
+    /// named them.
     types: Vec<u64>,
 }
 

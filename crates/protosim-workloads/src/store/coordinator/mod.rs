@@ -100,7 +100,7 @@ struct RunningCommand {
 #[derive(Clone, Copy, Debug)]
 struct Backup {
     first: usize,
-    /// `None` while it runs.
+    /// `None` while the backup runs.
     last: Option<usize>,
 }
 
@@ -108,7 +108,7 @@ struct Backup {
 #[derive(Debug)]
 struct DumpCommand {
     owner: Owner,
-    /// Its key in `[workload.store.dump]`.
+    /// The command's key in `[workload.store.dump]`.
     name: String,
     text: String,
 }

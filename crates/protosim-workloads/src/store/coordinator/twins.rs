@@ -34,11 +34,11 @@ pub(crate) struct Twin {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Continuation {
     Idle,
-    /// Its store restarts gracefully.
+    /// The twin's store restarts gracefully.
     Restart,
-    /// It sends only those commands of this batch that have no ID.
+    /// The twin sends only those commands of this batch that have no ID.
     MaintenanceOf(usize),
-    /// It sends only the other ones.
+    /// The twin sends only those commands of this batch that have an ID.
     SequencesOf(usize),
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct Trial {
     pub(crate) seed: Option<u64>,
     /// What happens before the first batch.
     pub(crate) before: Option<Cause>,
-    /// Their times count from the first one.
+    /// The batches to send. Their times count from the first one.
     pub(crate) batches: Vec<Batch>,
     /// What happens after the dump. A second dump follows it.
     pub(crate) after: Option<Cause>,

@@ -25,7 +25,8 @@ pub(crate) type Owner = Option<SequenceId>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Batch {
-    /// When they are sent, unless earlier ones are still open. A recovery delays all later batches.
+    /// When the commands are sent, unless earlier ones are still open. A recovery delays all later
+    /// batches.
     pub(crate) at: Time,
     pub(crate) commands: Vec<Command>,
     /// How many times the whole list is sent.

@@ -151,7 +151,7 @@ impl Template {
         }
     }
 
-    /// Whether it can produce this command.
+    /// Whether the template can produce this command.
     pub(crate) fn can_produce(&self, id: &str, command: &str) -> bool {
         self.derivation(id, command).is_some()
     }

@@ -37,10 +37,10 @@ pub(crate) struct Templates {
 /// Templates that work on the same kind of object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Group {
-    /// These create the objects of a sequence, in order.
+    /// The templates that create the objects of a sequence, in order.
     pub(crate) first: Vec<Template>,
     pub(crate) others: Vec<Template>,
-    /// Copies of those that deep runs repeat.
+    /// Copies of the templates that deep runs repeat.
     pub(crate) bulk: Vec<Template>,
 }
 

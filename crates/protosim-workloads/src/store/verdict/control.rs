@@ -25,17 +25,18 @@ use crate::store::templates::{Batch, Command, Owner};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Applied,
-    /// A dump has shown that a stop took it.
+    /// A dump has shown that a stop took the command.
     Lost,
-    /// It has failed after a fault. That may be its usual result, which can have an effect too.
+    /// The command has failed after a fault. That may be its usual result, which can have an effect
+    /// too.
     Failed,
-    /// It has failed only because of a fault.
+    /// The command has failed only because of a fault.
     Refused,
-    /// It may or may not have taken effect.
+    /// The command may or may not have taken effect.
     Open {
         is_likely: bool,
     },
-    /// The client has given up on a running store, which may still execute it at any time.
+    /// The client has given up on a running store, which may still execute the command at any time.
     Pending,
 }
 

@@ -56,7 +56,7 @@ pub(super) enum Mode {
     Plain,
     /// A boot is on its way to a test.
     Seeking,
-    /// It has found this one, and waits until that is ready.
+    /// The boot has found this test, and waits until the test is ready.
     Selected(String),
     /// The run ends with the result of this test.
     Single(String),

@@ -6,7 +6,7 @@
 use crate::call::Call;
 use crate::process::runtime::{Origin, invoke, peek};
 
-/// These bits of the interrupt flags have been the same since Ruby 2.1.
+/// The timer's bit in the interrupt flags. The bits defined here have been the same since Ruby 2.1.
 pub(super) const TIMER_INTERRUPT: u32 = 1;
 const PENDING_INTERRUPT: u32 = 2;
 pub(super) const POSTPONED_JOB_INTERRUPT: u32 = 4;

@@ -10,7 +10,7 @@ use super::Instruction;
 pub(super) struct Operand {
     /// In bytes. `None` if the offset is in an index register.
     pub(super) offset: Option<i64>,
-    /// The number of bytes that it accesses.
+    /// The number of bytes that the instruction accesses.
     size: u64,
     reads: bool,
     writes: bool,

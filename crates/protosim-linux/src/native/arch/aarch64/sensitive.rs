@@ -24,7 +24,7 @@ const NEARBY: u64 = 128;
 #[derive(Clone, Copy)]
 enum Value {
     Fixed(u64),
-    /// It counts nanoseconds.
+    /// The register counts nanoseconds.
     Counter,
     Random,
 }

@@ -66,7 +66,7 @@ fn jump(from: u64, to: u64) -> [u8; Jump::SIZE] {
 /// A `mov eax, NUMBER` that is followed by `syscall`.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct CallSite {
-    /// The index of its number in [`CALLS`].
+    /// The index of the call site's number in [`CALLS`].
     rank: usize,
     /// The offset of the `mov` in the file.
     offset: u64,

@@ -101,7 +101,7 @@ struct Worker {
     next: Cell<Destination>,
     /// Makes each resume token differ from the previous ones.
     sequence: Cell<u32>,
-    /// The sum of the sizes of all its allocations.
+    /// The sum of the sizes of all of the worker's allocations.
     allocated_bytes: Cell<u64>,
     /// A copy of the hosting process's frames. They are on its signal stack, so the signal frame of
     /// a fault overwrites them.

@@ -107,7 +107,7 @@ impl Heap {
 thread_local! {
     /// The region in which this thread allocates while it is not a worker.
     static THREAD_REGION: Cell<Option<&'static Region>> = const { Cell::new(None) };
-    /// The sum of the sizes of its allocations meanwhile.
+    /// The sum of the sizes of this thread's allocations while it is not a worker.
     static THREAD_BYTES: Cell<u64> = const { Cell::new(0) };
 }
 
