@@ -123,10 +123,11 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
         Fault::Sleep { .. } => format!("sleep {affected}, whose monotonic clock stands still"),
         Fault::Stall { .. } => stall(fault, &affected),
         Fault::Schedule { points, .. } => match &points[..] {
-            [] => format!("schedule the threads of {affected} at random"),
-            [point] => format!("schedule the threads of {affected}, preempting at `{point}`"),
+            [] => format!("a random thread schedule on {affected}"),
+            [point] => format!("a random thread schedule on {affected}, preempting at `{point}`"),
             _ => {
-                format!("schedule the threads of {affected}, preempting at {} points", points.len())
+                let count = points.len();
+                format!("a random thread schedule on {affected}, preempting at {count} points")
             }
         },
         Fault::Lose { from, to, kind, identity, .. } => {
