@@ -8,25 +8,27 @@ layers='' digests=''
 
 # Adds programs of the host, with their libraries.
 programs() {
-  for name; do
-    # shellcheck disable=SC2046 # Each library is an argument.
-    cp -L --parents "/bin/$name" $(ldd "/bin/$name" | grep -o '/[^ ]*') files
-  done
+  paths=$(printf '/bin/%s\n' "$@")
+  # shellcheck disable=SC2046,SC2086 # Each program and each library is an argument.
+  cp -L --parents $paths $(ldd $paths | grep -o '\s/[^ ]*' | sort -u) files
 }
 
 digest() { sha256sum "$1" | cut -c-64; }
 
 # Stores a file, and prints its descriptor.
 blob() {
-  printf '{"digest": "sha256:%s"}' "$(digest "$1")"
-  mv "$1" "image/blobs/sha256/$(digest "$1")"
+  sum=$(digest "$1")
+  printf '{"digest": "sha256:%s"}' "$sum"
+  mv "$1" "image/blobs/sha256/$sum"
 }
 
 # Takes options for tar.
 layer() {
   tar -cPf layer --sort=name --mtime=@0 --owner=0 --group=0 -C files "$@" .
-  digests="$digests,\"sha256:$(digest layer)\""
-  layers="$layers,$(blob layer)"
+  descriptor=$(blob layer)
+  layers="$layers,$descriptor"
+  # The layer is not compressed, so its contents have the digest of its blob.
+  digests="$digests,$(echo "$descriptor" | grep -o '"sha256:.*"')"
   rm -rf files/* files/.wh.*
 }
 

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
 
 use test_effort::quick_or_full;
 
@@ -44,11 +45,24 @@ impl Project {
         let start = "x-sh: &sh {image: 'oci:image', entrypoint: [sh, -ec]}\nservices:";
         // Compose would otherwise interpolate the scripts' variables.
         project.write("compose.yaml", [start, &services.replace('$', "$$")].concat());
-        project.build_image(
-            "programs sh sleep cat ln mv rm mkdir getent flock; mkdir files/seed; touch files/seed/a
-            layer; commit",
-        );
+        for (name, contents) in project.shell_image() {
+            project.write(name, contents);
+        }
         project
+    }
+
+    /// The names and the contents of the files in the image of [`Self::compose`]. Only the first
+    /// project that needs the image builds it.
+    fn shell_image(&self) -> &'static [(String, Vec<u8>)] {
+        static FILES: OnceLock<Vec<(String, Vec<u8>)>> = OnceLock::new();
+        FILES.get_or_init(|| {
+            self.build_image(
+                "programs sh sleep cat ln mv rm mkdir getent flock
+                mkdir files/seed; touch files/seed/a; layer; commit",
+            );
+            let read = |name: &str| (name.to_owned(), fs::read(self.directory.join(name)).unwrap());
+            self.shell("find image -type f").exits(exit::OK).text.lines().map(read).collect()
+        })
     }
 
     /// Builds `oci:image` with the shell functions of `image.sh`.
