@@ -12,10 +12,12 @@ use protosim_cluster::workload::Judgement;
 use protosim_engine::run::{Description, Finding, FindingKind, Part, TimedLine};
 use serde_json::Value;
 
-use super::coordinator::StoreCoordinator;
 use super::dump::{Reply, Response};
 use super::floor::Floor;
+use super::journal::Journal;
 use super::report::exchange;
+use super::script::Script;
+use super::settings::Store;
 use super::templates::{Command, Owner, ReplyPromise, ReplyRule};
 
 /// Violated when a store gives one sequence the same reply twice, for a template marked `@unique`.
@@ -85,11 +87,12 @@ impl ReplyRule {
 
 /// Adds the first violation of a promise. Its property counts as checked once two replies have met.
 pub(super) fn judge(
-    coordinator: &StoreCoordinator,
+    store: &Store,
+    script: &Script,
+    journal: &Journal,
     promise: &ReplyPromise,
     judgement: &mut Judgement,
 ) {
-    let StoreCoordinator { store, script, journal, .. } = coordinator;
     let mut issued = BTreeMap::<Owner, BTreeMap<Key, Issued<'_>>>::new();
     let mut has_compared = false;
     for point in 0..journal.points.len() {
@@ -190,7 +193,95 @@ fn words(text: &str) -> Vec<Word> {
 
 #[cfg(test)]
 mod tests {
-    use super::words;
+    use std::rc::Rc;
+
+    use protosim_engine::engine::{NodeIndex, Span, Time};
+
+    use super::*;
+    use crate::store::cause::Cause;
+    use crate::store::journal::{Comparison, Point};
+    use crate::store::settings::{Durability, Transport};
+    use crate::store::templates::{Annotation, Batch, Template, Templates};
+
+    fn store(durable_after: Option<Span>) -> Store {
+        Store {
+            primary: NodeIndex::new(0),
+            has_backup: false,
+            settle: Span::ZERO,
+            pause: Span::ZERO,
+            templates: Templates::default(),
+            sequences: 2,
+            bulk_commands: 0,
+            dump: Vec::new(),
+            masks: Vec::new(),
+            durability: durable_after.map(|age| Durability { age: Some(age) }),
+            transport: Transport::Driver,
+        }
+    }
+
+    fn promise(line: &str) -> ReplyPromise {
+        let (annotations, source) = Annotation::split(line).unwrap();
+        let [Annotation::Replies(rule)] = annotations[..] else { panic!("no promise in {line}") };
+        let template = Template::parse(source, &|word| Err(format!("no {word}"))).unwrap();
+        ReplyPromise { rule, template, source: source.to_owned() }
+    }
+
+    /// The property and the text of each violation of the promise in `line`. The `steps` are 100 ms
+    /// apart, and each is a `power loss` or a command with its reply, such as `next seq000 -> 9`.
+    fn violations(line: &str, durable_after: Option<Span>, steps: &[&str]) -> Vec<String> {
+        let mut script = Script::default();
+        let mut journal = Journal::default();
+        for (index, step) in (0..).zip(steps) {
+            let at = Time::ZERO.plus(Span::from_ms(100 * index));
+            let Some((command, reply)) = step.split_once(" -> ") else {
+                journal.comparisons.push(Comparison {
+                    cause: Cause::PowerLoss,
+                    last: journal.points.len(),
+                    restarted: Some(at),
+                    at,
+                    dump: Rc::default(),
+                });
+                journal.points.push(Point { at, batch: None });
+                continue;
+            };
+            journal.points.push(Point { at, batch: Some(script.batches.len()) });
+            script.batches.push(Batch::of(vec![command.to_owned().into()]));
+            let outcome = Reply::Ok(reply.parse().unwrap());
+            journal.responses.push([Response { sent: at, at, outcome }].into());
+        }
+
+        let mut judgement = Judgement::default();
+        judge(&store(durable_after), &script, &journal, &promise(line), &mut judgement);
+        let describe = |finding: &Finding| format!("{}: {}", finding.property, finding.message);
+        judgement.findings.iter().map(describe).collect()
+    }
+
+    const FALLING: [&str; 4] =
+        ["next seq000 -> 9", "next seq001 -> 9", "next seq000 -> 10", "next seq000 -> 8"];
+
+    #[test]
+    fn unique_replies_may_fall_and_may_equal_those_of_another_sequence() {
+        assert_eq!(violations("@unique next {id}", None, &FALLING), [""; 0]);
+    }
+
+    #[test]
+    fn increasing_reply_must_exceed_the_earlier_ones() {
+        assert_eq!(violations("@increasing next {id}", None, &FALLING[..3]), [""; 0]);
+        let found = violations("@increasing next {id}", None, &FALLING).concat();
+        for part in ["increasing-replies: ", "is less than an earlier one", "-> 10", "-> 8"] {
+            assert!(found.contains(part), "no `{part}` in:\n{found}");
+        }
+    }
+
+    #[test]
+    fn reply_may_repeat_only_if_a_stop_may_undo_its_command() {
+        let steps = ["next seq000 -> 1", "power loss", "next seq000 -> 1"];
+        let judge = |durable_after| violations("@unique next {id}", durable_after, &steps).concat();
+        assert_eq!(judge(Some(Span::from_secs(1))), "");
+        for durable_after in [Some(Span::from_ms(10)), None] {
+            assert!(judge(durable_after).starts_with("unique-replies: "), "{durable_after:?}");
+        }
+    }
 
     #[test]
     fn numbers_and_ids_have_their_natural_order() {

@@ -218,7 +218,7 @@ impl Coordinator for StoreCoordinator {
         }
 
         for promise in &self.store.templates.promises {
-            replies::judge(self, promise, &mut judgement);
+            replies::judge(&self.store, &self.script, &self.journal, promise, &mut judgement);
         }
         judgement
     }
