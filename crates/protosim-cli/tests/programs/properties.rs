@@ -4,7 +4,8 @@ use crate::support::{CALM, Project, exit};
 
 /// A server that runs `script`, and then waits. `keys` follow it in the file.
 fn server(name: &str, script: &str, keys: &str) -> Project {
-    let run = format!("{script}\nwhile true; do sleep 1; done");
+    // An idle server makes long runs cheap. Unlike a plain `sleep`, `wait` lets traps run.
+    let run = format!("{script}\nsleep 100000 & wait");
     Project::new(name, &format!("recovery = '5s'\n[machines.db]\nrun = '''{run}'''\n{keys}"))
 }
 
@@ -114,7 +115,8 @@ fn client_must_keep_to_the_protocol() {
     let client = |reply: &str| {
         let script = format!("while read line; do {reply}; done");
         let keys = format!(
-            "[workload.model]\ntype = 'counter'\nclient = '''{script}'''\nrequest_timeout = '1s'"
+            "[workload.model]\ntype = 'counter'\nclient = '''{script}'''\nrequest_timeout = '1s'\n\
+             clients = 1\nrequests = 10"
         );
         server("clients", "true", &keys).run(CALM)
     };
@@ -124,9 +126,6 @@ fn client_must_keep_to_the_protocol() {
         .has(exit::BAD_HISTORY, &["no order explains"]);
     client(r#"echo '{"outcome": "fail", "error": "full"}'"#)
         .has(exit::NO_PROGRESS, &["`read`: full"]);
-    client(r#"echo '{"Outcome": "ok", "Value": 0}'"#)
-        .has(exit::BAD_HISTORY, &["no order explains"]);
-    client(r#"echo '{"outcome": "ok", "val": 0}'"#).has(exit::CRASH, &["in `value`, not in `val`"]);
     client("sleep 1000")
         .has(exit::NO_PROGRESS, &["no JSON line with an outcome was flushed within 1s"]);
 }

@@ -93,3 +93,32 @@ pub(super) fn stored(value: &Value) -> Value {
     let integer = number(value).filter(|number| text(value) == Some(number.to_string()));
     integer.map_or_else(|| text(value).into(), Value::from)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::model::models::named;
+
+    /// The value that a line gives a counter's `read`, or the reason why the line is invalid.
+    fn value_of_read(line: &str) -> Result<Value, String> {
+        let model = named("counter").unwrap();
+        let answer = Reply::parse(line).unwrap().read(&*model, &model.parse("read").unwrap())?;
+        Ok(answer.unwrap().output().unwrap().value().clone())
+    }
+
+    #[test]
+    fn fields_may_be_capitalized() {
+        assert_eq!(value_of_read(r#"{"outcome": "ok", "value": 7}"#), Ok(json!(7)));
+        assert_eq!(value_of_read(r#"{"Outcome": "ok", "Value": 7}"#), Ok(json!(7)));
+    }
+
+    #[test]
+    fn result_under_a_wrong_name_is_refused() {
+        assert_eq!(
+            value_of_read(r#"{"outcome": "ok", "val": 7}"#).unwrap_err(),
+            "the result of `read` belongs in `value`, not in `val`"
+        );
+    }
+}
