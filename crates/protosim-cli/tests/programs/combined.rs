@@ -24,7 +24,7 @@ fn suite_and_jobs_pass_together() {
 #[test]
 fn lost_job_beside_a_suite_is_found_and_shrunk() {
     let project = jobs_and_suite(LOSES_A_JOB, "sleep 2");
-    let sweep = project.run("sweep --jobs 1 --profile calm");
+    let sweep = project.run("sweep --jobs 1 --profile calm --requests 4");
     sweep.has(exit::SAFETY, &["no-lost-jobs", "Job 7700002", "Shrunk from"]);
     project.run("replay latest --exact").has(exit::SAFETY, &["no-lost-jobs", "as recorded"]);
 }
@@ -34,7 +34,7 @@ fn lost_job_beside_a_suite_is_found_and_shrunk() {
 fn failing_suite_beside_jobs_is_found_and_shrunk() {
     let project = jobs_and_suite(DOES_EACH_JOB, "sleep 100; exit 4");
     let parts = ["suite-passes", "on c1 exits with code 4", "0 faults in "];
-    project.run("sweep --jobs 1").has(exit::SAFETY, &parts);
+    project.run("sweep --jobs 1 --requests 4").has(exit::SAFETY, &parts);
     project.run("replay latest --exact").has(exit::SAFETY, &["suite-passes", "as recorded"]);
 }
 

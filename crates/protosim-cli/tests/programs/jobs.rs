@@ -6,14 +6,17 @@
 use insta::assert_snapshot;
 use protosim_engine::engine::Span;
 use serde_json::{Value, json};
+use test_effort::quick_or_full;
 
 use crate::signatures::places;
 use crate::support::{CALM, Project, exit, guest_command};
 
 /// A queue in the files of the client's machine. `work` is what happens to each job `$id`.
 pub(crate) fn queue(name: &str, work: &str, keys: &str) -> Project {
+    // Loading a locale would take most of the system calls of each `cat`.
     let file = format!(
-        "faults.mix = 'application'\nmachines.unused.run = 'sleep 100000'\n\
+        "faults.mix = 'application'\nenvironment.LC_ALL = 'C'\n\
+         machines.unused.run = 'sleep 100000'\n\
          [workload.jobs]\nsubmit = 'echo {{id}} >>queue'\ndone = 'sh {{dir}}/done'\n\
          clients = 1\nwithin = '1m'\nsetup = 'touch queue done failed'\n{keys}"
     );
@@ -54,7 +57,6 @@ fn each_way_to_go_wrong_is_its_own_property() {
     queue("twice", repeat, "")
         .run(CALM)
         .has(exit::SAFETY, &["no-duplicate-jobs", "Job 7700001 was done more"]);
-    queue("columns", "echo row $id with key $id >>done", "").run(CALM).exits(exit::OK);
 
     let both = queue("both", ":", "failed = 'cat queue'");
     both.write("done", "cat queue");
@@ -180,8 +182,9 @@ fn slow_worker(name: &str, keys: &str) -> Project {
 
 #[test]
 fn deploy_has_a_grace_period() {
-    let sweep = "sweep --seeds 0..30 --shrink-limit 0s --max-failures 1";
-    slow_worker("enough", "grace = '10s'").run(sweep).has(exit::OK, &["30 passed"]);
+    let seeds = quick_or_full(8, 30);
+    let sweep = &format!("sweep --seeds 0..{seeds} --shrink-limit 0s --max-failures 1");
+    slow_worker("enough", "grace = '10s'").run(sweep).has(exit::OK, &[&format!("{seeds} passed")]);
     slow_worker("short", "grace = '1s'").run(sweep).has(exit::SAFETY, &["LOST"]);
     slow_worker("overlap", "grace = '10s'\noverlap = true").run(sweep).has(exit::SAFETY, &["LOST"]);
 }

@@ -49,8 +49,9 @@ fn client_is_late_if_its_keepalive_is_near_and_otherwise_stuck() {
 fn jobs_are_late_if_they_only_wait_for_a_keepalive() {
     let work = |condition: &str| {
         let project = queue("late", "echo $id >>done", "");
+        project.edit_config("within = '1m'", "within = '10s'");
         // `done` does the work, but only while the machine `db` serves.
-        let db = format!("{PROGRAM} client 150; {condition} && exec {PROGRAM} gate; sleep inf");
+        let db = format!("{PROGRAM} client 30; {condition} && exec {PROGRAM} gate; sleep inf");
         project.edit_config(
             "machines.unused.run = 'sleep 100000'",
             &format!(

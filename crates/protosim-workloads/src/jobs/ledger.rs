@@ -260,3 +260,16 @@ impl Ledger {
         problems
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::listing;
+
+    #[test]
+    fn job_counts_once_for_each_row_even_in_several_columns() {
+        let rows = ["row 7700001 with key 7700001", "7700002", "7700002"].map(str::to_owned);
+        assert_eq!(*listing(&rows).value(), json!([7_700_001, 7_700_002, 7_700_002]));
+    }
+}
