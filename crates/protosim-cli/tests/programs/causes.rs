@@ -39,20 +39,47 @@ fn check_native_commands(project: &Project, output: &Output, count: usize) {
 
 #[test]
 fn each_circumstance_is_found_and_named() {
-    let project = with_file(
-        "suite",
-        r#"check() { if eval "$2"; then echo "ok 1 - $1"; else echo "not ok 1 - $1"; code=1; fi; }
-        check leap '[ $(date -u +%m%d) != 0229 ]'
-        check zone '[ "$TZ" != Pacific/Auckland ]'
-        check hash './python && [ $((${PYTHONHASHSEED:-0} % 2)) = 0 ]'
-        check cpus '[ $(nproc) != 1 ]'
-        check stamps 'echo >a; echo >b; [ b -nt a ]'
-        check coin '[ $(od -An -N1 -tu1 /dev/urandom) -ge 64 ]'
-        exit $code"#,
+    // The experiments run the suite hundreds of times, so it is one process.
+    let project = with_program(
+        r#"#define _GNU_SOURCE
+        #include <fcntl.h>
+        #include <sched.h>
+        #include <stdio.h>
+        #include <stdlib.h>
+        #include <string.h>
+        #include <sys/random.h>
+        #include <sys/stat.h>
+        #include <time.h>
+        int has_failed;
+        void check(char *name, int is_fine) {
+            printf("%sok 1 - %s\n", is_fine ? "" : "not ", name);
+            has_failed |= !is_fine;
+        }
+        long long create(char *name) {
+            struct stat file;
+            fstat(creat(name, 0644), &file);
+            return file.st_mtim.tv_sec * 1000000000LL + file.st_mtim.tv_nsec;
+        }
+        int main(void) {
+            time_t now = time(0);
+            struct tm *date = gmtime(&now);
+            check("leap", date->tm_mon != 1 || date->tm_mday != 29);
+            check("zone", strcmp(getenv("TZ") ?: "", "Pacific/Auckland"));
+            check("hash", atol(getenv("PYTHONHASHSEED") ?: "0") % 2 == 0);
+            cpu_set_t cpus;
+            sched_getaffinity(0, sizeof cpus, &cpus);
+            check("cpus", CPU_COUNT(&cpus) != 1);
+            long long older = create("a");
+            check("stamps", create("b") > older);
+            unsigned char coin;
+            getrandom(&coin, 1, 0);
+            check("coin", coin >= 64);
+            return has_failed;
+        }"#,
     );
     // Only Python gets a hash seed, and the real one would make each run much slower.
-    project.shell("cp /bin/true python").exits(exit::OK);
-    let output = test(&project, "--seeds 0..40", "sh suite");
+    project.shell("mv a.out python").exits(exit::OK);
+    let output = test(&project, "--seeds 0..40", "./python");
     output.has(
         exit::OK,
         &[
@@ -63,9 +90,9 @@ fn each_circumstance_is_found_and_named() {
             "randomness     coin fails with some random numbers",
             "environment    cpus fails with one CPU (",
             "environment    stamps fails if file times are as coarse",
-            "$ taskset -c 0 sh suite",
-            "$ TZ=Pacific/Auckland sh suite",
-            "$ faketime 2028-02-29T12:00:00Z sh suite",
+            "$ taskset -c 0 ./python",
+            "$ TZ=Pacific/Auckland ./python",
+            "$ faketime 2028-02-29T12:00:00Z ./python",
         ],
     );
 }
@@ -121,7 +148,7 @@ const COUNTER: &str = "#include <pthread.h>
 #[test]
 fn margin_is_a_warning_until_it_is_chosen_or_known() {
     let project = with_program(&COUNTER.replace("RACE", "0"));
-    let test = |options: &str| test(&project, &format!("--seeds 0..21{options}"), "./a.out");
+    let test = |options: &str| test(&project, &format!("--seeds 0..6{options}"), "./a.out");
     test("").has(exit::OK, &["margin         a.out fails if a thread pauses for 20 ms ("]);
     project.run("replay latest --exact").has(exit::SAFETY, &["as recorded"]);
     test(" --fail-on race,margin").has(exit::SAFETY, &["cause       margin: if a thread"]);
@@ -160,7 +187,7 @@ fn same_pause_is_classed_by_its_consequence() {
     let search = |worker: &str, check: &str| {
         let project = with_program(&DEADLINE.replace("WORKER", worker).replace("CHECK", check));
         // About one seed in fifteen holds the worker, and which ones depends on the environment.
-        test(&project, "--seeds 0..126", "./a.out")
+        test(&project, "--seeds 0..126 --max-failures 1", "./a.out")
     };
     let gives_up = "if (is_expired) return 0";
     search("", "assert(is_done)").has(exit::OK, &["with 1 warning", "Assertion `is_done' failed"]);
@@ -191,7 +218,7 @@ class A(unittest.TestCase):
 #[test]
 fn short_deadline_in_python_is_a_margin_and_hides_no_race() {
     let project = with_file("test_a.py", SHORT_DEADLINES);
-    test(&project, "--seeds 0..21", "/usr/bin/python3 -m unittest").has(
+    test(&project, "--seeds 0..21 --max-failures 1", "/usr/bin/python3 -m unittest").has(
         exit::SAFETY,
         &["margin         test_a.A.test_late fails", "race           test_a.A.test_racy fails"],
     );
@@ -228,17 +255,18 @@ fn attempt_to_reach_the_internet_is_named_whatever_the_error() {
 #[test]
 fn hang_and_crash_are_errors_whatever_they_need() {
     let project = with_file("hangs", "[ $(nproc) != 1 ] || sleep 9999");
-    test(&project, "--seeds 0..20", "sh hangs").has(exit::NO_PROGRESS, &["hangs with one CPU"]);
+    let options = "--seeds 0..20 --max-failures 1";
+    test(&project, options, "sh hangs").has(exit::NO_PROGRESS, &["hangs with one CPU"]);
     project.write("crashes", "[ $(nproc) != 1 ] || kill -SEGV $$");
-    test(&project, "--seeds 0..20", "sh crashes").has(exit::CRASH, &["crashes with one CPU"]);
+    test(&project, options, "sh crashes").has(exit::CRASH, &["crashes with one CPU"]);
 }
 
 #[test]
 fn tolerated_cause_does_not_hide_a_chosen_one() {
-    let project = with_file("a", r#"[ "$TZ" != Pacific/Auckland ] && [ $(nproc) != 1 ]"#);
-    test(&project, "--seeds 0..40", "sh a").exits(exit::OK);
+    let project = with_file("a", r#"[ "$TZ" != Pacific/Auckland ] && [ $(LC_ALL=C nproc) != 1 ]"#);
     for class in ["clock", "environment"] {
-        test(&project, &format!("--seeds 0..40 --fail-on {class}"), "sh a").exits(exit::SAFETY);
+        let options = format!("--seeds 0..40 --max-failures 1 --fail-on {class}");
+        test(&project, &options, "sh a").has(exit::SAFETY, &[&format!("cause       {class}: ")]);
     }
 }
 

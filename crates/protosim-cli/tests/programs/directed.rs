@@ -35,7 +35,7 @@ class T(unittest.TestCase):
         random.setstate(state)
         self.assertEqual(random.random(), first)
 ";
-    search("test_a.py", source, "1..2", "python3 -m unittest")
+    search("test_a.py", source, "1..2", "/usr/bin/python3 -m unittest")
         .has(
             exit::OK,
             &[
@@ -72,7 +72,7 @@ class T(unittest.TestCase):
         if not self.is_done.wait(10):
             self.fail('timeout')
 ";
-    search("test_a.py", source, "1..2", "python3 -m unittest").has(
+    search("test_a.py", source, "1..2", "/usr/bin/python3 -m unittest").has(
         exit::SAFETY,
         &[
             "margin         test_a.T.test_cleans_up_slowly fails",
@@ -105,7 +105,7 @@ class T(unittest.TestCase):
                 poller.poll()
                 os.write(1, b'line')
 ";
-    search("test_a.py", source, "3..4", "python3 -m unittest")
+    search("test_a.py", source, "3..4", "/usr/bin/python3 -m unittest")
         .has(exit::OK, &["test_a.T.test_hopes fails if the pipe of its output is full"])
         .lacks("test_waits fails");
 }

@@ -129,7 +129,7 @@ class T(unittest.TestCase):
         rpc.call(id)
 ";
     let files = [("lib/rpc.py", library), ("lib/test_rpc.py", test)];
-    let script = format!("cd lib; {TEST} --seeds 0..2 -- python3 -m unittest");
+    let script = format!("cd lib; {TEST} --seeds 0..2 -- /usr/bin/python3 -m unittest");
     search(&files, &script)
         .has(exit::SAFETY, &["test_waits leaves a thread blocked", "test_raises fails", "KeyError"])
         .lacks("test_returns fails");
@@ -153,8 +153,11 @@ class T(unittest.TestCase):
 
     test_second = test_first
 ";
-    search(&[("test_a.py", source)], &format!("{TEST} --seeds 0..2 -- python3 -m unittest"))
-        .exits(exit::OK);
+    search(
+        &[("test_a.py", source)],
+        &format!("{TEST} --seeds 0..2 -- /usr/bin/python3 -m unittest"),
+    )
+    .exits(exit::OK);
 }
 
 #[test]
@@ -172,6 +175,6 @@ fn thread_of_rust_that_a_timeout_has_abandoned_is_stuck() {
         }";
     let manifest = "[package]\nname = 'rpc'\nedition = '2021'\n[workspace]";
     let files = [("Cargo.toml", manifest), ("src/lib.rs", source)];
-    search(&files, &format!("{TEST} --seeds 0..6 -- cargo test --lib"))
+    search(&files, &format!("{TEST} --seeds 0..6 --max-failures 1 -- cargo test --lib"))
         .has(exit::SAFETY, &["calls leaves a thread blocked"]);
 }

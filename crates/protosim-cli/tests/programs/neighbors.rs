@@ -20,11 +20,15 @@ fn tests_of_rust_clash_over_a_variable_unless_they_have_one_thread() {
         #[test] fn first() { check("a") }
         #[test] fn second() { check("b") }"#,
     );
-    search(&project, "cargo test --offline --lib").has(
+    let options = "--jobs 1 --shrink-limit 0s --max-failures 1";
+    project.run(&format!("test {options} --seeds 0..100 -- cargo test --offline --lib")).has(
         exit::SAFETY,
         &["in parallel    1 of 1 pair", "in parallel with", "which also uses the variable FOLDER"],
     );
-    search(&project, "cargo test --offline --lib -- --test-threads 1")
+    project
+        .run(&format!(
+            "test {options} --seeds 0..2 -- cargo test --offline --lib -- --test-threads 1"
+        ))
         .exits(exit::OK)
         .lacks("in parallel");
 }

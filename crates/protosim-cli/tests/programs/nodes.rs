@@ -1,5 +1,7 @@
 //! The nodes of a test can be late, and `--hostile` breaks their connections.
 
+use test_effort::quick_or_full;
+
 use crate::support::{Output, Project, exit};
 
 fn search(variables: &str, options: &str, test: &str) -> Output {
@@ -7,7 +9,7 @@ fn search(variables: &str, options: &str, test: &str) -> Output {
     project.write("test_nodes.py", include_str!("nodes/test_nodes.py"));
     project.shell(&format!(
         "{variables} $PROTOSIM test --jobs 1 --shrink-limit 5m --max-failures 1 {options} \
-         -- python3 -m unittest test_nodes.{test}"
+         -- /usr/bin/python3 -m unittest test_nodes.{test}"
     ))
 }
 
@@ -17,14 +19,16 @@ fn connection_overtakes_another_one_in_the_same_event_loop() {
         exit::SAFETY,
         &["race ", "test_order fails if a message is delayed", "The messages on the network:"],
     );
-    search("FIXED=1", "--seeds 14..28", "Cluster.test_order").exits(exit::OK);
+    search("FIXED=1", quick_or_full("--seeds 14..17", "--seeds 14..28"), "Cluster.test_order")
+        .exits(exit::OK);
 }
 
 #[test]
 fn assertions_count_after_a_reset_only_if_the_test_tolerates_resets() {
     let test = "Cluster.test_retry";
-    search("", "--hostile --seeds 6..13", test).has(exit::OK, &["network fault"]);
-    let tolerant = "--hostile --tolerates reset --seeds 6..13";
+    let hostile = format!("--hostile --seeds {}", quick_or_full("9..11", "6..13"));
+    search("", &hostile, test).has(exit::OK, &["network fault"]);
+    let tolerant = &format!("{hostile} --tolerates reset");
     search("", tolerant, test).has(exit::SAFETY, &["test_retry fails if a connection is reset"]);
     search("FIXED=1", tolerant, test).exits(exit::OK);
 }
@@ -69,5 +73,5 @@ except OSError as error:
 exit(1)";
     let project = Project::empty("project");
     project.write("check.py", script);
-    project.run("test --seeds 0..1 -- python3 check.py").exits(exit::OK);
+    project.run("test --seeds 0..1 -- /usr/bin/python3 check.py").exits(exit::OK);
 }

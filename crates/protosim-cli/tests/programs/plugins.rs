@@ -80,17 +80,24 @@ fn command_is_searched_as_one_test_if_its_plugin_gives_up() {
         "test_a.py",
         "import os, unittest
 class A(unittest.TestCase):
-    def test_coin(self): assert os.urandom(1)[0] < 128
+    def test_draws(self): print('drew', os.urandom(8).hex())
     def test_runs_once(self): os.mkdir('once')
 class Own(unittest.TextTestRunner): pass
 unittest.main(testRunner=Own)",
     );
     let python = output_of(&project, "/usr/bin/python3 --version");
     let note = format!("The plugin for {} {AS_ONE_TEST}", python.replace("Python", "unittest"));
-    // The coin is tossed in each run, and not once during the boot.
-    test(&project, 4, "/usr/bin/python3 test_a.py")
-        .has(exit::OK, &[&note, "randomness     test_coin"])
-        .lacks("test_runs_once");
+    test(&project, 2, "/usr/bin/python3 test_a.py").has(exit::OK, &[&note]).lacks("test_runs_once");
+
+    // The tests run for each seed, and not just once during the boot that the seeds share.
+    let draw = |seed: u32| {
+        let run = format!("run --seed {seed} --profile calm --logs -");
+        let logs =
+            output_of(&project, &format!("$PROTOSIM --test '/usr/bin/python3 test_a.py' {run}"));
+        let mut lines = logs.lines().filter(|line| !line.starts_with("boot"));
+        lines.find_map(|line| line.split_once("drew ")).expect(&logs).1.to_owned()
+    };
+    assert_ne!(draw(0), draw(1));
 }
 
 #[test]

@@ -6,11 +6,15 @@ use crate::support::{Output, Project, exit};
 
 /// A runner that speaks the protocol of the plugins. Its arguments are its tests.
 const RUNNER: &str = r#"#!/bin/sh
+# Loading a locale would take most of the system calls of `sleep` and `cp`.
+export LC_ALL=C
 plain() { :; }
 waits() { sleep 0.001; }
 naps() { waits; }
 dozes() { waits; }
 races() { cp pytest copy & sleep 0.005; test -s copy; }
+# A directed schedule fails this test, whereas `races` takes a lucky random one.
+hopes() { { sleep 0.001; : >ready; } & sleep 0.1; test -e ready; }
 unlucky() { { sleep 0.002; : >late; } & sleep 0.001; test -e late; }
 broken() { false; }
 exits() { exit 3; }
@@ -19,7 +23,7 @@ depends() { sleep 0.001; test "$is_prepared"; }
 unprepared() { test -z "$is_prepared"; }
 counts() { count=$((count + 1)); test $count = 1; }
 hangs() { test -z "$is_prepared" || sleep 999; }
-blocks() { races || sleep 9999; }
+blocks() { hopes || sleep 9999; }
 blocks_too() { blocks; }
 computes() { while :; do : </dev/null; done; }
 
@@ -56,7 +60,7 @@ fn summary(project: &Project) -> Value {
 #[test]
 fn each_test_gets_its_own_verdict() {
     let project = project();
-    search(&project, "--seeds 0..26", "plain prepares depends broken waits races exits").has(
+    search(&project, "--seeds 0..6", "plain prepares depends broken waits hopes exits").has(
         exit::SAFETY,
         &[
             "5 tests passed · 2 failed",
@@ -64,12 +68,12 @@ fn each_test_gets_its_own_verdict() {
             "1 test: passes only with other tests\n                   depends",
             "always fails   broken: ",
             "always fails   exits: ",
-            "margin         races fails if a thread pauses for",
+            "margin         hopes fails if a thread pauses for",
             "order          depends fails unless it runs after prepares (",
         ],
     );
     let tests = &summary(&project)["tests"];
-    assert_eq!([&tests["plain"]["schedules"], &tests["waits"]["schedules"]], [0, 26]);
+    assert_eq!([&tests["plain"]["schedules"], &tests["waits"]["schedules"]], [0, 6]);
     let junit = project.read("target/protosim/latest/junit.xml");
     assert!(junit.contains(r#"tests="8" skipped="2" failures="2""#), "{junit}");
 }
@@ -77,7 +81,7 @@ fn each_test_gets_its_own_verdict() {
 #[test]
 fn tests_that_hang_in_one_place_have_a_line_and_a_report_each() {
     let project = project();
-    search(&project, "--seeds 0..40", "blocks blocks_too").has(
+    search(&project, "--seeds 0..3", "blocks blocks_too").has(
         exit::NO_PROGRESS,
         &["hang           blocks hangs", "hang           blocks_too hangs"],
     );
