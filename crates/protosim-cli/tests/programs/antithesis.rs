@@ -4,6 +4,7 @@
 //! itself, with marker files on a volume that both containers share.
 
 use insta::assert_snapshot;
+use test_effort::quick_or_full;
 
 use crate::support::{CALM, Output, Project, exit};
 
@@ -47,7 +48,7 @@ fn project() -> Project {
 
 #[test]
 fn commands_run_as_their_prefixes_say() {
-    let output = project().run("sweep --seeds 0..16 --jobs 1 -v");
+    let output = project().run(&format!("sweep --seeds 0..{} --jobs 1 -v", quick_or_full(8, 16)));
     for (name, _) in COMMANDS {
         output.has(exit::OK, &[&format!("{name} succeeds")]);
     }

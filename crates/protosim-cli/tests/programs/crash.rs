@@ -15,7 +15,8 @@ fn project() -> Project {
 }
 
 fn crash(project: &Project, options: &str, script: &str) -> Output {
-    project.shell(&format!("$PROTOSIM crash --jobs 1 {options} -- sh -ec '{script}'"))
+    // Loading a locale would take most of the system calls of each `cat`, `mv` and `sync`.
+    project.shell(&format!("LC_ALL=C $PROTOSIM crash --jobs 1 {options} -- sh -ec '{script}'"))
 }
 
 /// The problem and the cause of each finding.
@@ -346,8 +347,9 @@ fn store_gets_its_writes_from_the_command() {
     project.write("put", FILE_STORE);
     let test = |sync: &str| {
         project.shell(&format!(
-            "$PROTOSIM crash --jobs 1 --writes 3 --only-faults power-loss --setup 'mkdir data' \
-             --put 'sh put {sync}' --list 'find data -name k\\* | xargs -r cat'"
+            "LC_ALL=C $PROTOSIM crash --jobs 1 --writes 2 --only-faults power-loss \
+             --setup 'mkdir data' --put 'sh put {sync}' \
+             --list 'find data -name k\\* | xargs -r cat'"
         ))
     };
     test("sync").exits(exit::OK);

@@ -1,13 +1,19 @@
-"""The programs of the tests of DNS. The first argument selects one."""
-import socket, sys, time
+"""The programs of the tests of DNS. The first argument selects one.
+
+Each run starts the client again. Importing `socket`, and the codec for host names in strings, would
+take most of its time.
+"""
+import _socket as socket, sys, time
 
 
 def server():
     """Tells each client the name of its machine."""
-    listener = socket.create_server(("", 80))
+    listener = socket.socket()
+    listener.bind(("", 80))
+    listener.listen()
     while True:
-        with listener.accept()[0] as connection:
-            connection.send(socket.gethostname().encode())
+        with open(listener._accept()[0], "w") as connection:
+            connection.write(socket.gethostname())
 
 
 def client(mistake):
@@ -18,14 +24,17 @@ def client(mistake):
         lease = time.monotonic() + 2
         try:
             if not address or mistake != "caches":
-                address = socket.gethostbyname("api.internal")
+                address = socket.gethostbyname(b"api.internal")
         except OSError:
             assert mistake != "gives-up", "the lookup has failed"
             continue
         if time.monotonic() > lease:
             assert mistake != "ignores-time", "the lease has ended"
             continue
-        print("served by", socket.create_connection((address, 80)).recv(9).decode(), "at", address)
+        connection = socket.socket()
+        connection.connect((address, 80))
+        print("served by", connection.recv(9).decode(), "at", address)
+        connection.close()
         calls += 1
 
 

@@ -5,8 +5,10 @@
 //! Comments mark lines for the tests: that `window`, one that `never` runs, and one that is
 //! `inlined`.
 
+use test_effort::quick_or_full;
+
 use crate::debugger::run_gdb;
-use crate::support::{Project, exit};
+use crate::support::{Output, Project, exit};
 
 const FILE: &str = "timeout = '50ms'\nforbid = ['overdrawn']\n[parameters]\nmode = 'safe'\n\
                     [machines.bank]\nrun = '{dir}/bank {mode}'";
@@ -81,8 +83,15 @@ fn power_loss_at(location: &str, nth: u32) -> String {
     format!(r#"{{"on": {on}, "do": {{"power-loss": {{"node": "bank"}}}}, "for": "1ms"}}"#)
 }
 
+/// Runs one step for 300 ms, in which the tellers serve more than a hundred customers.
+fn run_briefly(project: &Project, step: &str, arguments: &str) -> Output {
+    project
+        .write("steps.json", format!(r#"{{"format": 1, "duration": "300ms", "steps": [{step}]}}"#));
+    project.run(format!("run steps.json {arguments}").trim_end())
+}
+
 fn loses_power_at_the_fourth_call(project: &Project, function: &str) {
-    let output = project.run_steps(&power_loss_at(function, 4), "--trace grid");
+    let output = run_briefly(project, &power_loss_at(function, 4), "--trace grid");
     let (before, after) = output.exits(exit::OK).text.split_once("power-loss").unwrap();
     assert_eq!(before.matches("logs served").count(), 3, "{before}");
     assert!(!after.contains("reaches"), "{after}");
@@ -132,7 +141,8 @@ fn seeds_depend_neither_on_workers_nor_on_coverage() {
     assert!(alone.as_array().unwrap().len() > 2, "{alone}");
     assert_eq!(failures("--jobs 3 --coverage"), alone);
     let hashes = |more| project.run(&format!("hashes --only-faults stall --seeds {more}")).text;
-    assert!(hashes("0..12").ends_with(&hashes("6..12 --cold")));
+    let [all, later] = quick_or_full(["0..6", "3..6 --cold"], ["0..12", "6..12 --cold"]);
+    assert!(hashes(all).ends_with(&hashes(later)));
 }
 
 #[test]
@@ -140,16 +150,16 @@ fn fault_waits_for_a_function_or_a_line() {
     let project = C.build();
     loses_power_at_the_fourth_call(&project, "serve");
     let line = |comment| power_loss_at(&format!("bank.c:{}", C.line(comment)), 1);
-    project.run_steps(&line("inlined"), "").has(exit::OK, &["power-loss 1"]);
-    project.run_steps(&line("never"), "").has(exit::BAD_INPUT, &["never fired"]);
+    run_briefly(&project, &line("inlined"), "").has(exit::OK, &["power-loss 1"]);
+    run_briefly(&project, &line("never"), "").has(exit::BAD_INPUT, &["never fired"]);
     let stall = r#"{"at": "0s", "do": {"stall": {"node": "bank", "at": "audit", "span": "1ms"}}}"#;
-    project.run_steps(stall, "").has(exit::OK, &["no thread reached"]);
+    run_briefly(&project, stall, "").has(exit::OK, &["no thread reached"]);
 }
 
 #[test]
 fn wrong_names_never_pass() {
     let project = C.build();
-    let output = project.run_steps(&power_loss_at("sevre", 1), "");
+    let output = run_briefly(&project, &power_loss_at("sevre", 1), "");
     assert!(
         output.code != exit::OK && output.text.contains("no program has code for `sevre`"),
         "{}",
@@ -158,7 +168,9 @@ fn wrong_names_never_pass() {
     project
         .run_steps(&power_loss_at("bank.c:x", 1), "")
         .has(exit::BAD_INPUT, &["steps.json", "is not a code location"]);
-    project.run("sweep --focus sevre").has(exit::BAD_INPUT, &["the focus `sevre` matches no"]);
+    project
+        .run("sweep --seeds 0..1 --focus sevre")
+        .has(exit::BAD_INPUT, &["the focus `sevre` matches no"]);
     project.run("sweep --focus since:nothing").has(exit::BAD_INPUT, &["name a commit"]);
 }
 

@@ -158,16 +158,12 @@ fn run_reports_all_properties_that_it_violates() {
 
 #[test]
 fn crash_is_named_after_its_fatal_line_and_its_process() {
-    let child = std::env::current_exe().unwrap();
     let crash = |name, fatal: &str, last: &str| {
-        let script = format!(
-            "echo {fatal}; seq 50; echo {last}; $1 --ignored --exact store::aborts::program; :"
-        );
-        let file = format!("machines.db.run = 'STORE_SYNC=1 sh {{dir}}/start {}'", child.display());
-        let project = Project::new(name, &file);
-        project.write("start", script);
-        let died = format!("{} on db is killed by SIGABRT", child.file_name().unwrap().display());
-        project.run("run --seed 0").has(exit::CRASH, &[&died, fatal]);
+        let project = Project::new(name, "machines.db.run = 'sh {dir}/start {dir}/worker'");
+        project.shell("cp /bin/sh worker").exits(exit::OK);
+        project
+            .write("start", format!("echo {fatal}; seq 50; echo {last}; $1 -c 'kill -ABRT $$'; :"));
+        project.run("run --seed 0").has(exit::CRASH, &["worker on db is killed by SIGABRT", fatal]);
         signature(&project.run("run --seed 0 --format json"))
     };
     let first = crash("first", "FATAL: no page", "see the manual");

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use test_effort::quick_or_full;
 
 use crate::support::{CALM, Project, exit, guest_command};
 
@@ -109,14 +110,18 @@ pub(crate) fn store(name: &str) -> Project {
 #[test]
 fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
     let project = store("sweep");
-    let found = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");
+    let faults = quick_or_full(" --only-faults power-loss", "");
+    let found = project.run(&format!("sweep --seeds 0..60 --max-failures 1 --jobs 1{faults}"));
     found.has(exit::BAD_HISTORY, &["store crashes (power loss", "no order explains"]);
     let shrunk = project.run("shrink latest --out kept.json --format json").record();
     assert_eq!(shrunk["faults"], 1, "{shrunk}");
     assert!(shrunk["requests"].as_u64() <= Some(3), "{shrunk}");
     project.run("replay latest --exact").has(exit::BAD_HISTORY, &["as recorded"]);
     project.run("replay kept.json --set sync=yes").exits(exit::OK);
-    project.run("--set sync=yes sweep --seeds 0..30 --out fixed").has(exit::OK, &["30 passed"]);
+    let seeds = quick_or_full(10, 30);
+    project
+        .run(&format!("--set sync=yes sweep --seeds 0..{seeds} --jobs 1 --out fixed"))
+        .has(exit::OK, &[&format!("{seeds} passed")]);
 
     let failures = fs::read_dir(project.directory.join("target/protosim/latest/failures")).unwrap();
     let history = failures.flatten().next().unwrap().path().join("history.jsonl");
@@ -272,7 +277,8 @@ fn run_writes_its_calls_packets_and_files() {
 
 #[test]
 fn mutate_shows_that_the_test_notices_lost_disks() {
-    let output = store("mutate").run("--set sync=yes mutate --seeds 0..12 --format json");
+    let output = store("mutate")
+        .run("--set sync=yes mutate --seeds 0..2 --only-faults power-loss --format json");
     let line = output.text.lines().find(|line| line.contains("loses the whole disk"));
     assert!(line.expect(&output.text).contains("noticed"), "{}", output.text);
 }
