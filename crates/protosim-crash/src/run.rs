@@ -100,16 +100,18 @@ impl Outcome {
             None => format!("{subject} hangs"),
         }];
         let stream = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
-        let mut lines: Vec<_> = stream.iter().filter(|line| !line.trim().is_empty()).collect();
+        let mut lines = Vec::from_iter(stream.iter().map(String::as_str));
+        lines.retain(|line| !line.trim().is_empty());
         lines.dedup();
         if lines.len() > EXCERPT_LINES {
+            replace_tracebacks(&mut lines);
             // Stack traces are indented, and may come before or after their message.
-            let is_frame = |line: &&String| line.starts_with(char::is_whitespace);
+            let is_frame = |line: &&str| line.starts_with(char::is_whitespace);
             if !lines.iter().all(is_frame) {
                 lines.retain(|line| !is_frame(line));
             }
         }
-        let is_error = |line: &&String| {
+        let is_error = |line: &&str| {
             ["error", "fatal", "panic"].iter().any(|word| line.to_lowercase().contains(word))
         };
         let tail = lines.len().saturating_sub(EXCERPT_LINES);
@@ -117,6 +119,20 @@ impl Outcome {
         let excerpt = lines[start..].iter().take(EXCERPT_LINES);
         text.extend(excerpt.map(|line| format!("| {}", abridged(line, LINE_CHARS))));
         text
+    }
+}
+
+/// Replaces the heading of each traceback of Python by its innermost frame.
+fn replace_tracebacks(lines: &mut [&str]) {
+    let mut heading = None;
+    for index in 0..lines.len() {
+        if lines[index].starts_with("Traceback (") {
+            heading = Some(index);
+        } else if !lines[index].starts_with(' ') {
+            heading = None;
+        } else if let Some(heading) = heading.filter(|_| lines[index].starts_with("  File \"")) {
+            lines[heading] = lines[index].trim_start();
+        }
     }
 }
 
@@ -459,5 +475,14 @@ mod tests {
         };
         let expected = ["it exits with code 3", "| Error: bad header", "| 1", "| 2", "| 3", "| 4"];
         assert_eq!(outcome.describe("it"), expected);
+    }
+
+    #[test]
+    fn long_traceback_keeps_its_innermost_frame() {
+        let stderr = "Traceback (most recent call last):\n  File \"a.py\", line 1\n    load()\n  \
+                      File \"b.py\", line 2\n    parse()\nEOFError";
+        let stderr = stderr.lines().map(str::to_owned).collect();
+        let outcome = Outcome { exit: Some(Exit::Code(1)), stderr, ..Outcome::default() };
+        assert_eq!(outcome.describe("it")[1..], ["| File \"b.py\", line 2", "| EOFError"]);
     }
 }

@@ -181,10 +181,12 @@ fn describe_error(error: DiskError, ending: Ending, call: usize, points: &[Crash
                 (false, None) => format!("The disk is full from call {call} on (ENOSPC)."),
                 (true, None) => format!("The disk fills up during call {call}, and stays full."),
                 (false, Some(_)) => {
-                    format!("Call {call} fails with ENOSPC, and then there is room.")
+                    format!("Call {call} fails with ENOSPC. Later calls find room again.")
                 }
                 (true, Some(1)) => {
-                    format!("Call {call} writes only a part, and then there is room.")
+                    format!(
+                        "Call {call} is a short write on a full disk. Later calls find room again."
+                    )
                 }
                 (true, Some(calls)) => format!(
                     "Call {call} writes only a part. There is room again after {} with ENOSPC.",
