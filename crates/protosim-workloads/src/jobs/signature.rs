@@ -50,8 +50,15 @@ impl LoggedError {
         Some(Self { at, node, job, words })
     }
 
-    fn describe(&self) -> String {
+    /// The error as a part of a signature.
+    pub(super) fn describe(&self) -> String {
         format!("error `{}`", self.words)
+    }
+
+    /// The error as a sentence of a report.
+    pub(super) fn sentence(&self, config: &Config) -> String {
+        let machine = config.name(self.node.number());
+        format!("After the last job, {machine} logged an error at {}: {}", self.at, self.words)
     }
 }
 
@@ -81,7 +88,7 @@ impl<'a> Evidence<'a> {
 
         let Some(last) = last else { return Vec::new() };
         let mut parts = vec![format!("last step {}", self.describe(last))];
-        parts.extend(self.error_after(last.at, last.nodes()));
+        parts.extend(self.error_after(last.at, last.nodes()).map(LoggedError::describe));
         parts
     }
 
@@ -100,12 +107,12 @@ impl<'a> Evidence<'a> {
     }
 
     /// The error that workers have logged since their last job.
-    pub(super) fn last_words(self, workers: NodeSet) -> Option<String> {
+    pub(super) fn last_words(self, workers: NodeSet) -> Option<&'a LoggedError> {
         self.error_after(self.busy_times(workers).max().unwrap_or(Time::ZERO), workers)
     }
 
     /// The first general error that one of `nodes` logs from `start` on, before its next job.
-    fn error_after(self, start: Time, nodes: NodeSet) -> Option<String> {
+    fn error_after(self, start: Time, nodes: NodeSet) -> Option<&'a LoggedError> {
         let error =
             self.trail.errors.iter().find(|error| {
                 error.job.is_none() && error.at >= start && nodes.contains(error.node)
@@ -114,7 +121,7 @@ impl<'a> Evidence<'a> {
         if busy.any(|at| start < at && at < error.at) {
             return None;
         }
-        Some(error.describe())
+        Some(error)
     }
 
     /// When one of `nodes` has sent a packet about any job.

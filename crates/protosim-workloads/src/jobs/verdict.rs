@@ -11,13 +11,13 @@ use protosim_cluster::machine::reason;
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format;
-use protosim_engine::run::{Excuse, Finding, FindingKind, Part, Reservations};
+use protosim_engine::run::{Description, Excuse, Finding, FindingKind, Part, Reservations};
 
 use super::excuses::Excuses;
 use super::id::JobId;
 use super::ledger::{DONE, FAILED, Ledger, Problem, STATE, SUBMIT, about};
 use super::promise::{Delivery, Jobs};
-use super::signature::Evidence;
+use super::signature::{Evidence, LoggedError};
 use super::trail::Trail;
 
 /// The most IDs that a message lists.
@@ -205,18 +205,23 @@ impl Jobs {
             }
             // Whether one worker stops or all do depends on how many the fault has hit.
             Problem::Untaken(_) => {
-                let mut workers = self.workers.difference(trail.retired);
-                if workers.is_empty() {
-                    workers = NodeSet::first(self.config.names.servers);
-                }
                 parts.push("new jobs".to_owned());
-                parts.extend(evidence.last_words(workers));
+                parts.extend(self.last_words(trail).map(LoggedError::describe));
             }
         }
         parts.join(", ")
     }
 
-    /// A finding with only its headline.
+    /// The error that the workers which should take new jobs have logged since their last job.
+    fn last_words<'a>(&'a self, trail: &'a Trail) -> Option<&'a LoggedError> {
+        let mut workers = self.workers.difference(trail.retired);
+        if workers.is_empty() {
+            workers = NodeSet::first(self.config.names.servers);
+        }
+        Evidence { trail, config: &self.config }.last_words(workers)
+    }
+
+    /// A finding without the evidence about its job.
     fn describe(&self, problem: Problem, job: JobId, history: &History, trail: &Trail) -> Finding {
         use FindingKind::{NoProgress, Safety};
         let config = &*self.config;
@@ -260,13 +265,17 @@ impl Jobs {
                 (NoProgress, COMPLETION, message)
             }
         };
+        let mut message = Description::new(message);
+        if let Problem::Untaken(_) = problem {
+            message.extend(self.last_words(trail).map(|error| Part::prose(error.sentence(config))));
+        }
         let last_call = history.entries.last().map_or(0, |entry| entry.call);
         Finding {
             kind,
             property,
             test: None,
             place,
-            message: message.into(),
+            message,
             at: Time::from_ns(last_call.unsigned_abs()),
         }
     }
