@@ -97,18 +97,25 @@ impl AsyncioTasks {
         self.tasks.iter().filter_map(describe).take(MAX_DEATHS).collect()
     }
 
-    /// Where the other tasks wait. Those in the user's code come first.
+    /// Where the other tasks wait: one list for those in the user's code, and one for the rest.
     #[must_use]
-    pub fn waits(&self) -> Option<Part> {
-        let mut waiting = Vec::from_iter(self.tasks.iter().filter(|task| task.error.is_none()));
-        waiting.sort_by_key(|task| task.frames.iter().all(|(_, origin)| *origin != Origin::Own));
-        let mut items = Vec::from_iter(waiting.iter().take(MAX_WAITS).map(|task| task.wait()));
-        if waiting.len() > MAX_WAITS {
-            items.push(ListItem::new(counted((waiting.len() - MAX_WAITS) as u64, "more task")));
-        }
-        let title = Some("These asyncio tasks are waiting:".to_owned());
-        (!items.is_empty()).then_some(Part::List { title, items })
+    pub fn waits(&self) -> Vec<Part> {
+        let waiting = self.tasks.iter().filter(|task| task.error.is_none());
+        let (own, others): (Vec<_>, Vec<_>) =
+            waiting.partition(|task| task.frames.iter().any(|(_, origin)| *origin == Origin::Own));
+        let own = list("Your asyncio tasks are waiting:", &own);
+        own.into_iter()
+            .chain(list("The asyncio tasks of libraries are waiting:", &others))
+            .collect()
     }
+}
+
+fn list(title: &str, tasks: &[&Task]) -> Option<Part> {
+    let mut items = Vec::from_iter(tasks.iter().take(MAX_WAITS).map(|task| task.wait()));
+    if tasks.len() > MAX_WAITS {
+        items.push(ListItem::new(counted((tasks.len() - MAX_WAITS) as u64, "more task")));
+    }
+    (!items.is_empty()).then(|| Part::List { title: Some(title.to_owned()), items })
 }
 
 impl Task {
@@ -169,12 +176,12 @@ frame\tfetch\t80\t/env/site-packages/queue/consumer.py";
     fn equal_waits_are_listed_once_with_the_code_of_the_user() {
         let tasks = tasks(&[("a", WAITING), ("a", WAITING), ("b", WAITING), ("b", DEAD)]);
         let expected = "\
-These asyncio tasks are waiting:
+Your asyncio tasks are waiting:
 
     a, b: run (queue/worker.py:40)
         has called charge (shop.py:5)
         waits in get (pool/core.py:9)";
-        assert_eq!(tasks.waits().unwrap().to_string(), expected);
+        assert_eq!(Vec::from_iter(tasks.waits().iter().map(Part::to_string)), [expected]);
     }
 
     #[test]
@@ -190,6 +197,6 @@ An asyncio task on a has died, and nothing has awaited it: ConnectionError: rese
     #[test]
     fn task_within_the_standard_library_is_left_out() {
         let output = "task\t\nframe\tsleep\t6\t/usr/lib/python3.11/asyncio/tasks.py";
-        assert!(tasks(&[("a", output)]).waits().is_none());
+        assert!(tasks(&[("a", output)]).waits().is_empty());
     }
 }

@@ -8,6 +8,7 @@ use protosim_engine::engine::Time;
 use protosim_kernel::Resource;
 
 use crate::graph::{Graph, Node};
+use crate::runtime::{PYTHON_FUTURE, is_event_loop};
 use crate::stack::Origin;
 use crate::thread::{Holder, Lock, ThreadId, Wait, connections};
 use crate::{Certainty, Expectation};
@@ -32,6 +33,8 @@ pub(crate) enum Evidence {
     NoReply,
     /// The thread belongs to a command, and waits for something other than a server.
     BlockedCommand,
+    /// The thread blocks inside a task of asyncio, and so stops all other tasks.
+    BlockedEventLoop,
     /// The thread belongs to a command, but only sleeps, polls, or waits for its own threads.
     UnfinishedCommand,
     /// The thread has waited for long in the user's code or for a library's lock, which an idle
@@ -43,9 +46,11 @@ impl Evidence {
     pub(crate) const fn certainty(self) -> Certainty {
         match self {
             Self::Deadlock | Self::AbandonedLock | Self::HalfOpen => Certainty::Stuck,
-            Self::Lock | Self::BlockedServer | Self::NoReply | Self::BlockedCommand => {
-                Certainty::Likely
-            }
+            Self::Lock
+            | Self::BlockedServer
+            | Self::NoReply
+            | Self::BlockedCommand
+            | Self::BlockedEventLoop => Certainty::Likely,
             Self::UnfinishedCommand | Self::LongWait => Certainty::Possible,
         }
     }
@@ -82,6 +87,11 @@ pub(crate) fn find<'a>(graph: &'a Graph<'a>) -> Option<Culprits<'a>> {
     };
     if evidence == Evidence::BlockedCommand {
         add_pollers(&mut nodes, &ranked);
+    } else if evidence == Evidence::BlockedEventLoop {
+        // The loop may be waiting for a thread that needs a result from the loop.
+        let awaits_future = |node: &Node<'_>| matches!(&node.thread.wait, Wait::Notification(what) if what == PYTHON_FUTURE);
+        let siblings = graph.nodes().filter(|node| node.is_sibling(first) && !nodes.contains(node));
+        nodes.extend(Vec::from_iter(siblings.filter(awaits_future)));
     }
     ranked.retain(|(other, node)| {
         other.certainty() != Certainty::Possible
@@ -111,13 +121,24 @@ fn evidence<'a>(graph: &'a Graph<'a>, node: Node<'a>) -> Option<Evidence> {
     if is_deadlocked(graph, node) {
         return Some(Evidence::Deadlock);
     }
-    if has_waited_long(graph, node)
-        && let Some(evidence) = evidence_of_long_wait(graph, node)
-    {
-        return Some(evidence);
+    if has_waited_long(graph, node) {
+        let of_loop = blocks_event_loop(node).then_some(Evidence::BlockedEventLoop);
+        if let Some(evidence) = evidence_of_long_wait(graph, node).into_iter().chain(of_loop).min()
+        {
+            return Some(evidence);
+        }
     }
     let is_command = node.expectation() == Some(Expectation::Exits);
     (is_command && node.thread.stack.origin() == Origin::Own).then_some(Evidence::UnfinishedCommand)
+}
+
+/// Whether a task or a callback of asyncio waits for another thread. A command is blamed for such
+/// waits by its own rules.
+fn blocks_event_loop(node: Node<'_>) -> bool {
+    let thread = node.thread;
+    node.expectation() != Some(Expectation::Exits)
+        && matches!(thread.wait, Wait::Lock(_) | Wait::Notification(_) | Wait::Join(_))
+        && thread.stack.frames.iter().any(is_event_loop)
 }
 
 /// A wait of unknown length counts as long.
@@ -331,6 +352,18 @@ mod tests {
         let poller = thread(1, Wait::Sleep, "main").since_second(CUTOFF + 1);
         let process = command([poller, thread(2, queue(), "logger")]);
         assert_eq!(blame([process]), Some((Evidence::BlockedCommand, vec![1, 2])));
+    }
+
+    #[test]
+    fn blocked_event_loop_is_listed_with_the_thread_that_awaits_a_future() {
+        let future = Wait::Notification(PYTHON_FUTURE.to_owned());
+        let worker = server([
+            thread(1, Wait::Join(None), "std_join lib_stop std__run_once"),
+            thread(2, queue(), "lib_feed"),
+            thread(3, future, "std_result lib_report"),
+            thread(4, Wait::Sleep, "lib_tick"),
+        ]);
+        assert_eq!(blame([worker]), Some((Evidence::BlockedEventLoop, vec![1, 3])));
     }
 
     #[test]

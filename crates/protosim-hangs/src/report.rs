@@ -77,6 +77,7 @@ fn heading(Culprits { evidence, nodes, .. }: &Culprits<'_>) -> &'static str {
         Evidence::Lock | Evidence::BlockedServer | Evidence::NoReply | Evidence::BlockedCommand => {
             "Blocked:"
         }
+        Evidence::BlockedEventLoop => "A blocking call has stopped an event loop:",
         Evidence::UnfinishedCommand => "Not finished:",
         Evidence::LongWait => "Waiting for a long time, but perhaps only idle:",
     }

@@ -25,7 +25,7 @@ pub(crate) fn of<'a>(
             format!("unanswered request{} in {}", peer(graph, first), sites(&[first]))
         }
         Evidence::AbandonedLock | Evidence::Lock => of_lock(graph, &siblings),
-        Evidence::BlockedServer => format!("hang in {}", site(first)),
+        Evidence::BlockedServer | Evidence::BlockedEventLoop => format!("hang in {}", site(first)),
         // Any of a command's threads may be the one that matters.
         Evidence::BlockedCommand | Evidence::UnfinishedCommand | Evidence::LongWait => {
             format!("hang in {}", sites(&siblings))

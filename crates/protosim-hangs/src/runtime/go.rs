@@ -121,6 +121,12 @@ impl<'a> Goroutine<'a> {
         self.argument_of("sync.(*Mutex).lockSlow")
     }
 
+    /// Each test runs below a closure of `Run`, so only the exact name shows a wait for a subtest.
+    fn is_joining(&self) -> bool {
+        let joins = ["sync.(*WaitGroup).Wait", "testing.(*T).Run"];
+        self.calls.iter().any(|call| joins.contains(&call.frame.function.as_str()))
+    }
+
     fn wait(&self, stack: &Stack) -> Wait {
         let what = match self.state {
             "running" | "runnable" => return Wait::Nothing,
@@ -131,9 +137,7 @@ impl<'a> Goroutine<'a> {
             _ if stack.mentions(&["sync.(*Mutex)."]) => {
                 return Wait::Lock(Lock::new("mutex", self.mutex()));
             }
-            _ if stack.mentions(&["sync.(*WaitGroup).Wait", "testing.(*T).Run"]) => {
-                return Wait::Join(None);
-            }
+            _ if self.is_joining() => return Wait::Join(None),
             "chan receive" => "a value from a channel".to_owned(),
             "chan send" => CHANNEL_SEND.to_owned(),
             "select" => "a case of a `select`".to_owned(),
@@ -220,6 +224,16 @@ fn origin(frame: &Frame, standard_library: &str) -> Origin {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn test_that_receives_from_a_channel_is_not_waiting_for_a_subtest() {
+        let is_joining = |function: &str| {
+            let lines = ["goroutine 7 [chan receive]:", &format!("{function}()"), "\t/a.go:1 +0x1"];
+            Goroutine::parse(&lines.map(str::to_owned)).unwrap().is_joining()
+        };
+        assert!(is_joining("testing.(*T).Run"));
+        assert!(!is_joining("testing.(*T).Run.gowrap1"));
+    }
 
     #[test]
     fn dump_yields_the_state_the_frames_and_the_awaited_mutex() {

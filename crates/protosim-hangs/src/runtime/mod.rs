@@ -13,7 +13,7 @@ use protosim_kernel::{CallStack, Inspection, Job, Machine, ProcessStatus};
 
 pub(crate) use self::go::CHANNEL_SEND;
 pub use self::python::is_in_python_library;
-pub(crate) use self::python::origin as python_origin;
+pub(crate) use self::python::{FUTURE as PYTHON_FUTURE, is_event_loop, origin as python_origin};
 use crate::stack::{Origin, Stack};
 use crate::thread::{Thread, ThreadId, Wait};
 

@@ -68,7 +68,7 @@ pub(super) fn threads(inspection: &mut Inspection, process: &ProcessStatus) -> V
         let tid = status.tid;
         let mut thread = Thread::new(process.pid, status);
         let native = Stack::new(inspection.native_stack(tid), origin);
-        let script = Stack::new(inspection.python_stack(tid), python::origin);
+        let script = python::stack(inspection.python_stack(tid));
 
         if let Some(call) = &status.call
             && let WaitTarget::Futex { address, value, is_private, .. } = call.target

@@ -131,7 +131,7 @@ impl CauseClass {
                 "Enforce the order that the code assumes: take a lock, or wait for the other side."
             }
             Self::Hang => {
-                "For a deadlock, take locks in one order. Otherwise, see why the wait never ends."
+                "Check if a wake-up or a close can come before the wait, and the order of locks."
             }
             Self::Stuck => "Give each wait a way out, for the case that its partner has given up.",
             Self::Fault => "Make each request safe to repeat, and reconnect after an error.",
