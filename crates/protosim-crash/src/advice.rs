@@ -306,4 +306,22 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn wrong_order_names_the_call_that_makes_the_first_file_right() {
+        let diagnosis = Diagnosis {
+            cause: Cause::WrongOrder,
+            path: absolute("done"),
+            origin: 0,
+            opening: 0,
+            closing: Some(1),
+        };
+        assert_eq!(
+            explain(&diagnosis, &points("append done, rename t f"), &scope()),
+            [
+                "done is written before `renameat` (call 2) changes f, and is wrong until then.",
+                "Change and sync f first, or let recovery check it before trusting done.",
+            ]
+        );
+    }
 }

@@ -568,10 +568,21 @@ mod tests {
             ("rename a b, rename c d", 1..=1, "SeveralSteps b 1-1"),
             ("append f, write g, append f", 1..=2, "TornRecord f 1-1"),
             ("append f, sync f, rename t g", 1..=2, "WrongOrder f 1-1"),
+            ("append done, create t, write t, sync t, rename t f", 1..=4, "WrongOrder done 1-1"),
         ] {
             let kills: Vec<_> = moments.map(|moment| (moment, Fault::Kill)).collect();
             assert_eq!(causes(&failures(calls, &kills)), [expected]);
         }
+    }
+
+    #[test]
+    fn line_that_is_printed_before_its_write_is_acknowledged_too_early() {
+        let kills = [1, 3].map(|moment| (moment, Fault::Kill));
+        let mut failures = failures("print, append f, print, append f", &kills);
+        for failure in &mut failures {
+            failure.problem = Problem::AcknowledgedLost;
+        }
+        assert_eq!(causes(&failures), ["AcknowledgedTooEarly f 1-1"]);
     }
 
     #[test]

@@ -119,6 +119,7 @@ mod tests {
         assert_eq!(moments(Cause::WriteInPlace, 2), Some(vec![1, 3]));
         assert_eq!(moments(Cause::WriteInPlace, 3), None);
         assert_eq!(moments(Cause::SeveralSteps, 3), Some(vec![1, 4]));
+        assert_eq!(moments(Cause::WrongOrder, 3), Some(vec![1, 4]));
     }
 
     #[test]

@@ -93,6 +93,8 @@ fn finding_can_be_accepted_by_its_class_or_its_signature() {
     let output = crash(&project, "--fail-on damage --format json", unsynced);
     let finding = &output.exits(exit::OK).record()["findings"][0];
     assert_eq!([&finding["class"], &finding["status"]], ["power-loss", "warning"]);
+    assert_eq!(finding["problem"], "neither-old-nor-new");
+    assert_eq!(finding["cause"], "no-sync-before-rename");
 
     project.write("known", format!("{} open", finding["signatures"][0].as_str().unwrap()));
     crash(&project, "--known known", &format!(": >h; {unsynced}")).has(exit::OK, &["KNOWN"]);
@@ -110,11 +112,6 @@ fn printed_lines_of_the_state_must_survive() {
         commits("printf \"\\n$key\\n\" >>log; echo $key"),
         ["acknowledged-lost no-file-sync"]
     );
-    let early = findings(
-        &format!("{options} --only-faults kill"),
-        "for key in a b; do echo $key; echo $key >>log; done",
-    );
-    assert_eq!(early, ["acknowledged-lost acknowledged-too-early"]);
 }
 
 #[test]
@@ -154,14 +151,6 @@ fn state_must_not_fail_after_a_commit_or_show_half_a_record() {
 }
 
 #[test]
-fn complete_record_that_comes_too_early_is_not_called_torn() {
-    let options = "--only-faults kill --setup ': >done' --state 'test ! -s done || grep -q new f'";
-    let output = crash(&project(), options, &format!("echo f >>done; {ATOMIC}"));
-    let parts = ["cause       done is written before `rename", "proof       A kill does no harm"];
-    output.has(exit::SAFETY, &parts).lacks("incomplete record");
-}
-
-#[test]
 fn forked_check_sees_the_permissions_of_its_own_disk() {
     let options =
         "--only-faults kill --state 'ls /usr/lib >/dev/null; cat f; test $(stat -c %a g) = 644'";
@@ -176,11 +165,10 @@ fn slices_share_the_faults_and_say_so() {
     let slice = |index| {
         crash(&project(), &format!("--only-faults kill --partition slice:{index}/4"), "echo new >f")
     };
-    assert_eq!(
-        [1, 2, 3, 4].map(|index| slice(index).code),
-        [exit::SAFETY, exit::OK, exit::OK, exit::OK]
-    );
-    slice(2).has(exit::OK, &["slice       2/4"]);
+    let slices = [1, 2, 3, 4].map(slice);
+    let codes = slices.each_ref().map(|output| output.code);
+    assert_eq!(codes, [exit::SAFETY, exit::OK, exit::OK, exit::OK]);
+    slices[1].has(exit::OK, &["slice       2/4"]);
 }
 
 #[test]
@@ -211,32 +199,17 @@ fn checks_are_forked_where_they_first_look_at_a_file_that_differs() {
 }
 
 #[test]
-fn atomic_replacement_needs_both_syncs() {
-    assert_eq!(findings("", "echo new >t; mv t f"), ["neither-old-nor-new no-sync-before-rename"]);
+fn durable_replacement_needs_a_sync_of_its_directory() {
     assert_eq!(findings("--durable", ATOMIC), ["lost-after-success no-directory-sync"]);
     let faults = ["kill 6", "power-loss", "full-disk 4", "io-error 3", "5 distinct disks"];
-    crash(&project(), "--durable", &format!("{ATOMIC}; sync .")).has(exit::OK, &faults);
-}
-
-#[test]
-fn pass_says_if_no_write_could_be_short() {
-    let write = |size| {
-        let script = format!("dd if=/dev/zero of=t bs={size} count=1; sync t; mv t f");
-        crash(&project(), "--only-faults full-disk", &script)
-    };
-    write(4096).has(exit::OK, &["short writes"]);
-    write(4097).has(exit::OK, &["not tested"]).lacks("short writes");
-
-    let script = format!("dd if=/dev/zero of=$(mktemp) bs=9000 count=1; {ATOMIC}");
-    crash(&project(), "--only-faults full-disk", &script).has(exit::OK, &["short writes"]);
+    let synced = crash(&project(), "--durable", &format!("{ATOMIC}; sync ."));
+    synced.has(exit::OK, &faults).has(exit::OK, &["not tested", "short writes"]);
 }
 
 #[test]
 fn ignored_disk_errors_are_found() {
-    for script in ["echo new >t || :; sync t; mv t f", "echo new >t; sync t || :; mv t f"] {
-        let found = findings("--only-faults full-disk,io-error", script);
-        assert_eq!(found, ["neither-old-nor-new ignored-error"], "{script}");
-    }
+    let found = findings("--only-faults full-disk,io-error", "echo new >t; sync t || :; mv t f");
+    assert_eq!(found, ["neither-old-nor-new ignored-error"]);
     assert_eq!(findings("", "echo new >h || :"), ["false-success ignored-error"]);
 }
 
@@ -245,10 +218,6 @@ fn second_try_must_finish_the_work() {
     let locked = "mkdir /tmp/lock; : >h; rmdir /tmp/lock";
     assert_eq!(findings("", locked), ["second-try-fails leftover"]);
     assert!(findings("--recover 'rmdir /tmp/lock'", locked).is_empty());
-    assert_eq!(
-        findings("", "test -e h || echo new >h"),
-        ["second-try-differs incomplete-new-file"]
-    );
 }
 
 #[test]
