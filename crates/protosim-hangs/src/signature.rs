@@ -98,7 +98,7 @@ fn site(node: Node<'_>) -> String {
 mod tests {
     use super::*;
     use crate::culprit::find;
-    use crate::test_support::{command, graph, held_by, mutex, request, thread};
+    use crate::test_support::{CUTOFF, command, graph, held_by, mutex, queue, request, thread};
     use crate::thread::{Holder, Thread};
 
     fn signature(threads: impl IntoIterator<Item = Thread>) -> String {
@@ -111,6 +111,13 @@ mod tests {
         let expected = "deadlock in audit (a.c:7) and refund (a.c:7)";
         let known = [thread(1, held_by(2), "refund"), thread(2, held_by(1), "audit")];
         assert_eq!(signature(known), expected);
+
+        let with_victim = [
+            thread(3, held_by(5), "browse"),
+            thread(4, held_by(5), "refund"),
+            thread(5, held_by(4), "audit"),
+        ];
+        assert_eq!(signature(with_victim), expected);
 
         let unknown = [
             thread(7, mutex(0xa, Holder::Unknown), "browse").since_second(5),
@@ -140,5 +147,14 @@ mod tests {
         let [outgoing, _] = request();
         let event_loop = thread(1, Wait::Events(vec![outgoing]), "std_poll");
         assert_eq!(signature([event_loop]), "half-open connection to db in shop on app");
+    }
+
+    #[test]
+    fn polling_loop_is_named_although_an_idle_helper_has_waited_longer() {
+        for function in ["refund", "audit"] {
+            let poller = thread(1, Wait::Sleep, function).since_second(CUTOFF + 1);
+            let found = signature([poller, thread(2, queue(), "logger")]);
+            assert!(found.contains(&format!("{function} (a.c:7)")), "{found}");
+        }
     }
 }

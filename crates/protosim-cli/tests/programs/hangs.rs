@@ -2,6 +2,7 @@
 //!
 //! The programs in `hangs/` are one shop in five languages. The modes `refund` and `audit` are two
 //! different deadlocks with the main thread. `browse` adds a thread that only queues up behind them.
+//! The shop in C has other hangs instead of that mode.
 
 use crate::support::{CALM, Output, Project, exit};
 
@@ -57,10 +58,10 @@ fn c_deadlock_names_the_holders_and_not_the_idle_threads() {
         "Deadlock:",
         "refund (shop.c:18)",
         "the mutex `stock`, held by thread 100 (since 1.0",
-        "main (shop.c:61)",
+        "main (shop.c:55)",
         "the mutex `ledger`, held by thread 109",
     ];
-    has_two_deadlocks(&c_shop(), &parts);
+    opens_with(&run(&c_shop(), "refund"), &parts);
 }
 
 #[test]
@@ -139,7 +140,7 @@ fn java_deadlock_spans_a_monitor_and_a_lock() {
 
 #[test]
 fn lock_of_an_exited_thread_is_abandoned() {
-    let parts = ["main (shop.c:61)", "`ledger`, held by thread 109, which is no longer in this"];
+    let parts = ["main (shop.c:55)", "`ledger`, held by thread 109, which is no longer in this"];
     opens_with(&run(&c_shop(), "forget"), &parts);
 }
 
@@ -174,28 +175,6 @@ fn blocked_handler_comes_before_its_client_and_an_idle_pool() {
     let output = project.run(CALM);
     opens_with(&output, &["Blocked:", "in handle (web.py:19)", "waits for a queue"]);
     output.lacks("idle_worker");
-}
-
-#[test]
-fn polling_loop_comes_before_an_idle_helper() {
-    let source = "#include <pthread.h>
-        #include <semaphore.h>
-        #include <unistd.h>
-        sem_t lines;
-        void *logger(void *unused) { for (;;) sem_wait(&lines); }
-        void refund(void) { for (;;) sleep(1); }
-        void audit(void) { for (;;) sleep(1); }
-        int main(int count, char **words) {
-            pthread_t thread;
-            sem_init(&lines, 0, 0);
-            pthread_create(&thread, 0, logger, 0);
-            if (words[1][0] == 'r') refund(); else audit();
-        }";
-    let project = shop("shop.c", source, "cc -g -pthread shop.c -o shop", "{dir}/shop");
-    let refund = run(&project, "refund");
-    opens_with(&refund, &["in refund (shop.c:6)", "in logger (shop.c:5)"]);
-    assert!(refund.text.find("in refund") < refund.text.find("in logger"), "{}", refund.text);
-    assert_ne!(signature(&refund), signature(&run(&project, "audit")));
 }
 
 #[test]

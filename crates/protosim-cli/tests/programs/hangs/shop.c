@@ -26,11 +26,6 @@ void *audit(void *unused) {
     return 0;
 }
 
-void *browse(void *unused) {
-    pthread_mutex_lock(&stock);
-    return 0;
-}
-
 void *forget(void *unused) {
     pthread_mutex_lock(&ledger);
     return 0;
@@ -53,7 +48,6 @@ int main(int count, char **arguments) {
     for (int i = 0; i < 8; i++) pthread_create(&thread, 0, idle, 0);
 
     pthread_mutex_lock(&stock);
-    if (strstr(arguments[1], "browse")) pthread_create(&thread, 0, browse, 0);
     if (strstr(arguments[1], "refund")) pthread_create(&thread, 0, refund, 0);
     if (strstr(arguments[1], "audit")) pthread_create(&thread, 0, audit, 0);
     if (strstr(arguments[1], "forget")) pthread_create(&thread, 0, forget, 0);
