@@ -353,6 +353,36 @@ mod tests {
     }
 
     #[test]
+    fn cause_keeps_the_words_that_tell_bugs_apart() {
+        let traceback = "Traceback:\n    assert stock >= 0\n           ^^^^^^^^^^";
+        for (log, expected) in [
+            ("opening\nfatal: no page 17", "fatal: no page"),
+            ("opening\nfatal: no page 4", "fatal: no page"),
+            ("opening\nfatal: no lock", "fatal: no lock"),
+            (
+                "curl: (22) The requested URL returned error: 404",
+                "curl: The requested URL returned error, HTTP 404",
+            ),
+            (&format!("{traceback}\nAssertionError"), "assert stock >= 0"),
+            (&format!("{traceback}\nAssertionError: 17"), "assert stock >= 0"),
+        ] {
+            assert_eq!(tail(log).cause().unwrap(), expected, "{log}");
+        }
+    }
+
+    #[test]
+    fn error_is_the_fatal_line_whatever_follows_it() {
+        for (fatal, last) in [
+            ("FATAL: no page", "see the manual"),
+            ("FATAL: no page", "please report this"),
+            ("FATAL: no lock", "see the manual"),
+        ] {
+            let log = format!("{fatal}\n{}{last}", "7\n".repeat(50));
+            assert_eq!(tail(&log).error().unwrap(), fatal, "{last}");
+        }
+    }
+
+    #[test]
     fn assertion_keeps_the_status_that_is_its_message() {
         let cause = |message| {
             tail(&format!("    assert status == 201, status\nAssertionError: {message}")).cause()
