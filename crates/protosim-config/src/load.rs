@@ -200,3 +200,41 @@ impl Manifest {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Quotes a mistake in the table `[machines.db]`, followed by its error.
+    fn error_for(mistake: &str) -> String {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("protosim.toml");
+        std::fs::write(&path, format!("[machines.db]\n{mistake}\n")).unwrap();
+        let source = Source::read(&path, &[], &Flags::default());
+        let error = source.and_then(|source| source.resolve_all()).err().expect(mistake);
+        let error = error.to_string().replace(path.to_str().unwrap(), "protosim.toml");
+        format!("> {}\n{}", mistake.replace('\n', "\n> "), error.trim_end())
+    }
+
+    #[test]
+    fn mistakes_in_machines_have_a_location_and_a_remedy() {
+        let mistakes = [
+            "run = 'sh'\nreday = {}",
+            "count = 2",
+            "trusted = true",
+            "run = 'no-such-program'",
+            "run = 'sh {nmae}'",
+            "run = 'sh'\ncount = 33",
+            "run = 'sh'\nleader = '('",
+            "run = 'sh'\nafter = ['db']",
+            "run = 'sh'\nafter = ['web']\n[machines.web]\nrun = 'sh'\nafter = ['db']",
+            "run = 'sh'\naliases = ['db']",
+            "run = 'sh'\n[faults]\nmachines.db = ['kil']",
+            "run = 'sh'\nrollback = true",
+            "run = 'sh'\nrestart = 'sometimes'",
+            "run = 'sh'\n[machines.any-server]\nrun = 'sh'",
+            "run = '{x}'\n[parameters]\nx = ['sh', 'no-such-program']",
+        ];
+        insta::assert_snapshot!(mistakes.map(error_for).join("\n\n"));
+    }
+}

@@ -20,6 +20,8 @@ pub mod model;
 mod shared;
 mod store;
 pub mod suite;
+#[cfg(test)]
+mod test_support;
 
 use protosim_config::Registry;
 

@@ -1,35 +1,9 @@
 //! Loading `protosim.toml` and the command line. Bad input gets its location, a remedy and exit
-//! code 2. The errors of single workloads are tested with those workloads.
+//! code 2. `protosim-config` and the workloads have unit tests for the errors of single keys.
 
 use insta::assert_snapshot;
 
 use crate::support::{CALM, Project, exit};
-
-#[test]
-fn mistakes_in_the_file_have_a_location_and_a_remedy() {
-    let mistakes = [
-        "run = 'sh'\nreday = {}",
-        "count = 2",
-        "run = 'no-such-program'",
-        "run = 'sh {nmae}'",
-        "run = 'sh'\ncount = 33",
-        "run = 'sh'\nleader = '('",
-        "run = 'sh'\nafter = ['db']",
-        "run = 'sh'\n[faults]\nmachines.db = ['kil']",
-        "run = 'sh'\n[workload.model]\nclient = 'sh'",
-        "run = 'sh'\n[workload.model]\ndriver = 'mysql'",
-        "run = 'sh'\n[workload.model]\ndriver = 'postgres'\nenvironment = { PYTHONHOME = '/none' }",
-        "run = 'sh'\nrollback = true",
-        "run = 'sh'\n[workload.suite]\ncommand = 'sh'\nkeys = 3",
-        "run = 'sh'\n[workload.model]\nclient = 'sh'\ntype = 'set'\nkeys = 3",
-        "run = 'sh'\n[machines.any-server]\nrun = 'sh'",
-        "run = '{x}'\n[parameters]\nx = ['sh', 'no-such-program']",
-        "run = 'sh'\n[workload.model]\nclient = 'sh'\ntype = '{x}'\n\
-             [parameters]\nx = ['set', 'lock']",
-    ];
-    let prefix = "[machines.db]";
-    assert_snapshot!(Project::empty("mistakes").config_errors(prefix, &mistakes));
-}
 
 #[test]
 fn missing_file_recommends_init() {

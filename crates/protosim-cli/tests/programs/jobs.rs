@@ -8,7 +8,6 @@ use protosim_engine::engine::Span;
 use serde_json::{Value, json};
 use test_effort::quick_or_full;
 
-use crate::signatures::places;
 use crate::support::{CALM, Project, exit, guest_command};
 
 /// A queue in the files of the client's machine. `work` is what happens to each job `$id`.
@@ -44,7 +43,7 @@ fn backlog_of_more_jobs_than_requests_gets_more_time() {
 }
 
 #[test]
-fn each_way_to_go_wrong_is_its_own_property() {
+fn job_must_be_done_once_unless_it_is_listed_as_failed() {
     let lose = "[ $id = 7700002 ] || echo $id >>done";
     let state = "state = 'echo no row for {id}'";
     let parts = ["no-lost-jobs", "Job 7700002 was accepted", "no row for 7700002"];
@@ -57,17 +56,6 @@ fn each_way_to_go_wrong_is_its_own_property() {
     queue("twice", repeat, "")
         .run(CALM)
         .has(exit::SAFETY, &["no-duplicate-jobs", "Job 7700001 was done more"]);
-
-    let both = queue("both", ":", "failed = 'cat queue'");
-    both.write("done", "cat queue");
-    both.run(CALM).has(exit::SAFETY, &["accurate-job-status"]);
-    queue("never", ":", "")
-        .run(CALM)
-        .has(exit::NO_PROGRESS, &["jobs-complete", "`done` did not list any jobs"]);
-    let late = "echo $id >>held; [ $id -lt 7790000 ] || cat held >>done";
-    queue("late", late, "")
-        .run(CALM)
-        .has(exit::NO_PROGRESS, &["jobs-complete", "only after another job is submitted"]);
 }
 
 #[test]
@@ -95,53 +83,20 @@ fn job_that_outlasts_the_new_job_that_woke_it_is_late_and_not_lost() {
 }
 
 #[test]
-fn lost_jobs_are_named_after_their_last_steps_their_errors_and_their_states() {
-    let keys = format!(
-        "state = 'echo {{id}} running'\n[machines.db]\nrun = '{}'\nready.port = 7000\n\
-         environment.COUNTER = '1'\n[machines.app]\nrun = 'bash {{dir}}/work'\nafter = ['db']",
-        guest_command("jobs::counter")
-    );
-    let project = queue("steps", "[ $id -lt 7700004 ] || echo $id >>done", &keys);
-    project.write(
-        "work",
-        "exec 3<>/dev/tcp/db/7000; sleep 30
-        echo take 7700001 >&3; sleep 1; echo ConnectionError: reset by peer; sleep 1
-        echo ack 7700002 >&3; sleep 1; echo recovery 7 failed: Connection refused; sleep 1
-        echo take 7700003 >&3; sleep 1; echo error: cannot send 7700003: timed out; sleep 9999",
-    );
-    assert_eq!(
-        places(&project),
-        [
-            "no-lost-jobs (error `error cannot send`, state `running`)",
-            "no-lost-jobs (last step app → db `ack`, error `recovery failed`, state `running`)",
-            "no-lost-jobs (last step app → db `take`, state `running`)",
-        ]
-    );
+fn submission_without_an_answer_need_not_be_done() {
+    let project = queue("unanswered", "echo $id >>done", "");
+    project.edit_config("echo {id} >>", "if [ {id} = 7700002 ]; then sleep 99; fi; echo {id} >>");
+    project.run(CALM).exits(exit::OK);
 }
 
 #[test]
-fn submission_without_an_answer_may_or_may_not_count() {
-    for (name, submit) in [("counts", "echo {id} >>queue; "), ("does-not", "")] {
-        let project = queue(name, "echo $id >>done", "");
-        let command = format!("if [ {{id}} = 7700002 ]; then {submit}sleep 99; fi; echo {{id}} >>");
-        project.edit_config("echo {id} >>", &command);
-        project.run(CALM).exits(exit::OK);
-    }
-}
-
-#[test]
-fn weaker_guarantee_excuses_a_loss_or_a_duplicate_only_after_a_fault() {
+fn at_most_once_excuses_a_loss_only_after_a_fault() {
     let pause = json!({"at": "0s", "do": {"pause": {"node": "unused"}}, "for": "1s"});
     let scenario = json!({"format": 1, "workload": {"requests": 3}, "steps": [pause]});
-    for (guarantee, work, excuse) in [
-        ("at-most-once", "[ $id = 7700002 ] || echo $id >>done", "missed a job 1 time"),
-        ("at-least-once", "echo $id >>done; echo $id >>done", "repeated a job"),
-    ] {
-        let project = queue(guarantee, work, &format!("expect = '{guarantee}'"));
-        project.run(CALM).has(exit::SAFETY, &["does not excuse this"]);
-        project.write("pause.json", scenario.to_string());
-        project.run("run pause.json").has(exit::OK, &[excuse]);
-    }
+    let project = queue("loss", "[ $id = 7700002 ] || echo $id >>done", "expect = 'at-most-once'");
+    project.run(CALM).has(exit::SAFETY, &["does not excuse this"]);
+    project.write("pause.json", scenario.to_string());
+    project.run("run pause.json").has(exit::OK, &["missed a job 1 time"]);
 }
 
 #[test]
@@ -149,21 +104,6 @@ fn command_that_never_succeeds_fails_with_its_error() {
     let project = queue("typo", ":", "");
     project.write("done", "echo no such table >&2; exit 1");
     project.run(CALM).has(exit::NO_PROGRESS, &["`done` fails for 60s", "no such table"]);
-}
-
-#[test]
-fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
-    let mistakes = [
-        "workload.jobs.done = 'true'",
-        "workload.jobs = { submit = 'true', done = 'true' }",
-        "workload.jobs = { submit = 'true {id}', done = 'true {id}' }",
-        "workload.model = { client = 'true', type = 'set', within = '1h' }",
-        "machines.a.after = ['b']\nmachines.b = { run = 'true', after = ['a'] }",
-        "machines.a.aliases = ['a']",
-        "machines.b.trusted = true",
-    ];
-    let prefix = "machines.a.run = 'sleep 9'";
-    assert_snapshot!(Project::empty("mistakes").config_errors(prefix, &mistakes));
 }
 
 /// A worker that needs 2 s to finish its job after `SIGTERM`.

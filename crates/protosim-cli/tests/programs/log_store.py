@@ -21,8 +21,8 @@ def apply(verb, key, value, is_copy):
     own[verb] = own.get(verb, 0) + int(value) if verb == "add" else value
 
 
-def log(key):
-    name = f"{key}.log" if "splits" in options else "all.log"
+def log():
+    name = "all.log"
     if name not in files:
         files[name] = open(name, "a")
         files[name].write("\n")
@@ -70,10 +70,10 @@ def pack():
 
 def propose(key):
     """Logs a write, waits longer than a client does, and takes the write back."""
-    size = os.path.getsize(log(key).name)
+    size = os.path.getsize(log().name)
     run("set", key, "proposed")
     time.sleep(4)
-    log(key).truncate(size)
+    log().truncate(size)
     replay(read_logs())
 
 
@@ -107,9 +107,9 @@ def run(verb, key=None, value=None):
     if verb == "stamp":
         value = f"{time.time_ns()}/{os.urandom(4).hex()}"
     apply(verb, key, value, False)
-    print(f"+{verb} {key} {value} .", file=log(key), flush=True)
-    if "lazy" not in options or "splits" in options and key == "seq001":
-        os.fsync(log(key).fileno())
+    print(f"+{verb} {key} {value} .", file=log(), flush=True)
+    if "lazy" not in options:
+        os.fsync(log().fileno())
     return "ok"
 
 
@@ -125,7 +125,7 @@ def answer(line):
         if "fatal" in options:
             sys.exit(f"FATAL {error}")
         if "drops" in options:
-            log(None).truncate(0)
+            log().truncate(0)
             values.clear()
         return f"error: {error}"
 

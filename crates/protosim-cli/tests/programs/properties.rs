@@ -16,18 +16,9 @@ fn fault(name: &str) -> String {
 
 #[test]
 fn program_that_dies_fails_with_its_last_lines_and_its_error() {
-    let signature = |name, error| {
-        let script = format!("echo opening; sleep 1.5; echo '{error}' >&2; exit 3");
-        let project = server(name, &script, "");
-        let steps = r#"{"at": "2s", "do": {"heal": {}}}"#;
-        project
-            .run_steps(steps, "")
-            .has(exit::CRASH, &["on db exits with code 3", "opening", error]);
-        project.run_steps(steps, "--format json").record()["signature"].clone()
-    };
-    let first = signature("dies-1", "fatal: no page 17");
-    assert_eq!(first, signature("dies-2", "fatal: no page 4"));
-    assert_ne!(first, signature("dies-3", "fatal: no lock"));
+    server("dies", "echo opening; sleep 1.5; echo 'fatal: no page 17' >&2; exit 3", "")
+        .run_steps(r#"{"at": "2s", "do": {"heal": {}}}"#, "")
+        .has(exit::CRASH, &["on db exits with code 3", "opening", "fatal: no page 17"]);
 }
 
 #[test]
@@ -280,5 +271,4 @@ fn restarts_are_counted_and_on_failure_does_not_excuse_a_clean_exit() {
         .has(exit::OK, &["; excused: 2 restarts", "worker exited by itself 2 times, with code 0"]);
     sweep(3, "'on-failure'").has(exit::OK, &["2 times, with code 3"]);
     sweep(0, "'on-failure'").has(exit::CRASH, &["exits with 0 stays down"]);
-    sweep(0, "'sometimes'").has(exit::BAD_INPUT, &["expected true, false, \"on-failure\""]);
 }

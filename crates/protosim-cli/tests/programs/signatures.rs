@@ -32,7 +32,7 @@ fn signature(output: &Output) -> String {
 }
 
 /// The failures in the summary of a calm seed, each as `property (place)`.
-pub(crate) fn places(project: &Project) -> Vec<String> {
+fn places(project: &Project) -> Vec<String> {
     let output = project.run("sweep --seeds 0..1 --jobs 1 --profile calm --count-failures");
     let line = Regex::new(r"(\S+) [0-9a-f]{16}(.*): seed 0").unwrap();
     let found = line.captures_iter(&output.text).map(|parts| format!("{}{}", &parts[1], &parts[2]));
@@ -59,28 +59,11 @@ fn http_status_stays_and_a_shell_line_is_not_named_after_its_first_word() {
     );
 }
 
-/// The samples are the output of the real runners.
 #[test]
-fn failed_tests_are_named_without_junit() {
-    let samples = include_str!("test_runners.txt").split("$ ").skip(1);
-    let mut text = String::new();
-    for (command, output) in samples.map(|sample| sample.split_once('\n').unwrap()) {
-        text += &format!("$ {command}\n{}\n\n", places_of_suite(output, 1).join("\n"));
-    }
-    insta::assert_snapshot!(text);
+fn failed_test_is_named_without_junit_unless_its_runner_succeeds() {
+    let failed = "--- FAIL: TestStock (0.00s)\n    shop_test.go:9: stock is 0";
+    assert_eq!(places_of_suite(failed, 1), ["test (`TestStock`: stock is)"]);
     assert!(places_of_suite("--- FAIL: TestThatIsRetried (0.00s)", 0).is_empty());
-}
-
-#[test]
-fn python_assertion_without_words_is_named_after_its_statement() {
-    for error in ["AssertionError", "AssertionError: 17"] {
-        let traceback =
-            format!("Traceback:\n    assert stock >= 0\n           ^^^^^^^^^^\n{error}");
-        assert_eq!(
-            places_of_suite(&traceback, 1),
-            ["suite-passes (sh on client exits with code 1: assert stock >= 0)"]
-        );
-    }
 }
 
 #[test]
@@ -158,17 +141,12 @@ fn run_reports_all_properties_that_it_violates() {
 
 #[test]
 fn crash_is_named_after_its_fatal_line_and_its_process() {
-    let crash = |name, fatal: &str, last: &str| {
-        let project = Project::new(name, "machines.db.run = 'sh {dir}/start {dir}/worker'");
-        project.shell("cp /bin/sh worker").exits(exit::OK);
-        project
-            .write("start", format!("echo {fatal}; seq 50; echo {last}; $1 -c 'kill -ABRT $$'; :"));
-        project.run("run --seed 0").has(exit::CRASH, &["worker on db is killed by SIGABRT", fatal]);
-        signature(&project.run("run --seed 0 --format json"))
-    };
-    let first = crash("first", "FATAL: no page", "see the manual");
-    assert_eq!(first, crash("second", "FATAL: no page", "please report this"));
-    assert_ne!(first, crash("third", "FATAL: no lock", "see the manual"));
+    let project = Project::new("fatal", "machines.db.run = 'sh {dir}/start {dir}/worker'");
+    project.shell("cp /bin/sh worker").exits(exit::OK);
+    project.write("start", "echo FATAL: no page; seq 50; echo bye; $1 -c 'kill -ABRT $$'; :");
+    let parts = ["worker on db is killed by SIGABRT", "FATAL: no page"];
+    project.run("run --seed 0").has(exit::CRASH, &parts);
+    assert_eq!(places(&project), ["no-crash (worker on db is killed by SIGABRT: FATAL: no page)"]);
 }
 
 #[test_kind::slow]

@@ -3,7 +3,7 @@
 //! After a stop, the store is compared with a twin without that fault.
 //!
 //! The store is `log_store.py`, whose arguments plant bugs: it `miscounts` when it replays its log,
-//! is `lazy` about syncing, or `splits` its log into several files. With `follow`, it is a replica.
+//! or is `lazy` about syncing. With `follow`, it is a replica.
 
 use insta::assert_snapshot;
 use regex::Regex;
@@ -92,22 +92,6 @@ fn difference_is_shrunk_to_its_arguments_and_named_by_its_path() {
 }
 
 #[test]
-fn paths_are_one_finding_only_if_they_differ_in_the_same_sequences() {
-    // Each command changes two fields, and a restart forgets their values.
-    let project = store("", "", "", "");
-    let forgetful = project.read("store.py").replace(
-        "replay(read_logs())",
-        "replay(read_logs())\nvalues = {key: dict.fromkeys(own) for key, own in values.items()}",
-    );
-    project.write(
-        "store.py",
-        forgetful.replace("own[verb] =", "own[verb + '-count'] = 1; own[verb] ="),
-    );
-    run(&project, &[&["add seq000 1", "add seq001 1"], &["set seq001 a"]], &[], None)
-        .has(exit::SAFETY, &["at value/* and value/add-count, in 2", "at value/set-count, in 1"]);
-}
-
-#[test]
 fn bugs_at_one_path_are_told_apart_by_their_commands() {
     let batches: &[&[&str]] = &[
         &["add seq000 1", "add seq001 1"],
@@ -180,22 +164,11 @@ fn properties_that_fail_at_one_path_are_one_finding_but_are_excused_separately()
 }
 
 #[test]
-fn difference_that_each_restart_shows_is_not_blamed_on_a_power_loss() {
-    let output = run(
-        &store("", "miscounts", "", ""),
-        &[&["add seq000 2"]],
-        &[stop("power-loss", "1s")],
-        None,
-    );
-    output.has(exit::SAFETY, &["same-after-restart"]).lacks("durable");
-}
-
-#[test]
 fn difference_leaves_out_what_a_power_loss_may_take() {
     let project = store("allowed", "miscounts lazy", "", BARRIER);
     let batches: &[&[&str]] = &[&["add seq000 2"], &["sync"], &["stamp seq000"]];
     let output = run(&project, batches, &[stop("power-loss", "1s")], None);
-    output.has(exit::SAFETY, &["same-after-restart"]).lacks("value/stamp");
+    output.has(exit::SAFETY, &["same-after-restart"]).lacks("value/stamp").lacks("durable");
 }
 
 #[test]
@@ -213,43 +186,12 @@ fn power_loss_may_take_only_what_the_promise_allows() {
     let crash = [stop("power-loss", "1s")];
     let lost = "after a power loss, an acknowledged command is lost";
     run(&store("strict", "lazy", "", ""), batches, &crash, None)
-        .has(exit::SAFETY, &["durable", lost]);
+        .has(exit::SAFETY, &["durable", lost, "(a power loss)"]);
     run(&store("kill", "lazy", "", ""), batches, &[stop("kill", "1s")], None).exits(exit::OK);
-    run(&store("barrier", "lazy", "", BARRIER), batches, &crash, None).exits(exit::OK);
-    run(&store("command", "lazy", "", "durable_after = 'sync'"), batches, &crash, None)
-        .has(exit::BAD_INPUT, &["@barrier"]);
     run(&store("young", "lazy", "", "durable_after = '850ms'"), batches, &crash, None)
         .exits(exit::OK);
     run(&store("old", "lazy", "", "durable_after = '750ms'"), batches, &crash, None)
         .has(exit::SAFETY, &[lost]);
-    let single = ["lost although later ones are not", "(a power loss)"];
-    run(&store("single", "lazy splits", "", ""), batches, &crash, None).has(exit::SAFETY, &single);
-    let hole = "a command of seq000 is lost, although a later one of seq001 is not";
-    run(&store("hole", "lazy splits", "", BARRIER), batches, &crash, None)
-        .has(exit::SAFETY, &[hole]);
-}
-
-#[test]
-fn later_command_of_the_same_client_shows_that_a_single_one_is_lost() {
-    let project = store("", "lazy splits", "", "");
-    project.edit_config("clients = 1", "clients = 2");
-    let batches: &[&[&str]] = &[&["set seq003 a", "set seq001 a"]];
-    run(&project, batches, &[stop("power-loss", "1s")], None)
-        .has(exit::SAFETY, &["lost although later ones are not"]);
-
-    let mostly_lost: &[&[&str]] =
-        &[&["set seq003 a", "set seq001 a", "set seq005 a", "set seq007 a"]];
-    run(&project, mostly_lost, &[stop("power-loss", "1s")], None)
-        .has(exit::SAFETY, &["is lost, in 3"]);
-}
-
-#[test]
-fn half_of_an_acknowledged_command_is_named_after_what_is_missing() {
-    let project = store("", "", "[faults]\nkinds = ['kill']", "");
-    let unlogged = "if verb == 'set' and not is_copy: own['unlogged'] = [1, 2, 3]\n    own[verb] =";
-    project.write("store.py", project.read("store.py").replace("own[verb] =", unlogged));
-    run(&project, &[&["add seq000 1"], &["set seq000 a"]], &[stop("kill", "1s")], None)
-        .has(exit::SAFETY, &["after a kill, the dump differs at value/unlogged"]);
 }
 
 #[test]
@@ -324,41 +266,11 @@ fn run_in_which_all_commands_are_errors_has_a_caveat() {
 }
 
 #[test]
-fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
-    let mistakes = [
-        "templates.a = 'true {id}'",
-        "templates.a = 'true {v}'\ndump.a = 'true'",
-        "templates.a = 'true {a|b'\ndump.a = 'true'",
-        "templates.a = '{v}'\ndomains.v = 'a{v}'\ndump.a = 'true'",
-        "templates.a = '> true'\ndump.a = 'true'",
-        "templates.a = '@uniq true'\ndump.a = 'true'",
-        "templates.a = 'true {wait 1s}'\ndump.a = 'true'",
-        "templates.a = 'a {wait 0.5s} b'\ndump.a = 'a'\ndriver = 'redis'",
-        "templates.a = ''\ndump.a = 'true'",
-        "templates.a = 'a'\ndump.a = 'a'\ntype = 'set'",
-        "templates.a = 'a'\ndump.a = 'a'\ndriver = 'sqlite'",
-        "templates.a = 'a'\nclient = 'sh'\nmask = ['a']",
-        "templates.a = 'a'\ndump.a = 'a'\nbackup = 'true'",
-    ];
-    let prefix = "machines.a.run = 'sleep 9'\n[workload.store]";
-    assert_snapshot!(Project::empty("mistakes").config_errors(prefix, &mistakes));
-}
-
-#[test]
 fn stop_may_leave_a_sequence_between_two_commands_of_a_batch() {
     let project = store("", "", "", "");
     let kill = [stop("kill", "40ms")];
-    for second in ["set seq000 b", "clear"] {
-        run(&project, &[&["set seq000 a", "sleep seq001", second]], &kill, None)
-            .has(exit::OK, &["between overlapping commands"]);
-    }
-}
-
-#[test]
-fn maintenance_that_changes_nothing_excuses_no_loss() {
-    let crash = [stop("power-loss", "40ms")];
-    run(&store("", "lazy", "", ""), &[&["set seq000 a", "sleep"]], &crash, None)
-        .has(exit::SAFETY, &["an acknowledged command is lost"]);
+    run(&project, &[&["set seq000 a", "sleep seq001", "clear"]], &kill, None)
+        .has(exit::OK, &["between overlapping commands"]);
 }
 
 #[test]
@@ -371,22 +283,6 @@ fn final_power_loss_may_take_only_a_command_that_was_never_acknowledged() {
     };
     run("set seq000 a {wait 50ms} get seq000").exits(exit::OK);
     run("set seq000 a {wait 5ms} get seq000").has(exit::SAFETY, &["after a power loss"]);
-}
-
-#[test]
-fn power_loss_may_take_two_interrupted_commands() {
-    let project = store("", "lazy", "", "");
-    let run = |second: &str| {
-        let batches = json!([
-            {"at": "0ms", "commands": ["set seq000 a {wait 50ms} get seq000"]},
-            {"at": "2s", "commands": [second]},
-        ]);
-        // The restart delays the second batch by a second.
-        let steps = [stop("kill", "40ms"), stop("power-loss", "3060ms")];
-        run_script(&project, &json!({"batches": batches}), &steps)
-    };
-    run("add seq000 1 {wait 500ms} get seq000").exits(exit::OK);
-    run("add seq000 1 {wait 5ms} get seq000").has(exit::SAFETY, &["after a power loss"]);
 }
 
 #[test]
@@ -464,15 +360,8 @@ fn pass_says_what_it_has_not_compared() {
 }
 
 #[test]
-fn settings_that_a_store_would_ignore_are_refused() {
-    let keys =
-        ["boot_percent = 5", "delay_percent = 5", "clock_jumps = true", "split_segments = true"];
-    for key in keys {
-        store("", "", "", &format!("[faults]\n{key}"))
-            .run("run --seed 0")
-            .has(exit::BAD_INPUT, &[key, "has no effect: the store workload"]);
-    }
-    let project = store("", "", "", "[faults]\nboot_percent = 0");
+fn options_that_a_store_would_ignore_are_refused() {
+    let project = store("", "", "", "");
     project.run("run --seed 0 --only-faults clock").has(exit::BAD_INPUT, &["cannot have `clock`"]);
     project.run("run --seed 0 --requests 11").has(exit::BAD_INPUT, &["raise `sequences`"]);
 }

@@ -33,6 +33,8 @@ mod scan;
 mod signature;
 mod submitter;
 mod table;
+#[cfg(test)]
+mod tests;
 mod time_skips;
 mod trail;
 mod verdict;

@@ -116,3 +116,18 @@ impl Observer for JobRecorder {
         None
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trail_gets_the_logged_errors_that_are_not_about_connections() {
+        let mut recorder = JobRecorder::new(NodeSet::EMPTY);
+        for (line, errors) in [("ready", 0), ("ConnectionError: reset", 0), ("recovery failed", 1)]
+        {
+            recorder.event(Time::ZERO, NodeIndex::new(0), &Event::Logged(line.into()));
+            assert_eq!(recorder.trail.errors.len(), errors, "{line}");
+        }
+    }
+}

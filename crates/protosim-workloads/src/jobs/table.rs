@@ -210,3 +210,19 @@ impl WorkloadSettings for Settings {
         }));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::test_support::config_errors;
+
+    #[test]
+    fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
+        let mistakes = [
+            "workload.jobs.done = 'true'",
+            "workload.jobs = { submit = 'true', done = 'true' }",
+            "workload.jobs = { submit = 'true {id}', done = 'true {id}' }",
+        ];
+        let prefix = "machines.a.run = 'sleep 9'";
+        insta::assert_snapshot!(config_errors(prefix, &mistakes));
+    }
+}

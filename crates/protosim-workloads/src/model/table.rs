@@ -300,3 +300,22 @@ fn quoted(words: &[&str]) -> String {
 fn level_word(level: Level) -> String {
     level.name().replace(' ', "-")
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::test_support::config_errors;
+
+    #[test]
+    fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
+        let mistakes = [
+            "client = 'sh'",
+            "driver = 'mysql'",
+            "driver = 'postgres'\nenvironment = { PYTHONHOME = '/none' }",
+            "client = 'sh'\ntype = 'set'\nkeys = 3",
+            "client = 'sh'\ntype = 'set'\nwithin = '1h'",
+            "client = 'sh'\ntype = '{x}'\n[parameters]\nx = ['set', 'lock']",
+        ];
+        let prefix = "[machines.db]\nrun = 'sh'\n[workload.model]";
+        insta::assert_snapshot!(config_errors(prefix, &mistakes));
+    }
+}

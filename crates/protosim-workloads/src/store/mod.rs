@@ -33,6 +33,8 @@ mod search;
 mod settings;
 mod table;
 mod templates;
+#[cfg(test)]
+mod test_support;
 mod verdict;
 mod workload;
 

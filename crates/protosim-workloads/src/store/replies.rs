@@ -195,29 +195,13 @@ fn words(text: &str) -> Vec<Word> {
 mod tests {
     use std::rc::Rc;
 
-    use protosim_engine::engine::{NodeIndex, Span, Time};
+    use protosim_engine::engine::{Span, Time};
 
     use super::*;
     use crate::store::cause::Cause;
     use crate::store::journal::{Comparison, Point};
-    use crate::store::settings::{Durability, Transport};
-    use crate::store::templates::{Annotation, Batch, Template, Templates};
-
-    fn store(durable_after: Option<Span>) -> Store {
-        Store {
-            primary: NodeIndex::new(0),
-            has_backup: false,
-            settle: Span::ZERO,
-            pause: Span::ZERO,
-            templates: Templates::default(),
-            sequences: 2,
-            bulk_commands: 0,
-            dump: Vec::new(),
-            masks: Vec::new(),
-            durability: durable_after.map(|age| Durability { age: Some(age) }),
-            transport: Transport::Driver,
-        }
-    }
+    use crate::store::templates::{Annotation, Batch, Template};
+    use crate::store::test_support::store;
 
     fn promise(line: &str) -> ReplyPromise {
         let (annotations, source) = Annotation::split(line).unwrap();

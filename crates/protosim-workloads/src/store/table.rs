@@ -460,3 +460,51 @@ impl StoreTable {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::test_support::{config_errors, load};
+
+    #[test]
+    fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
+        let mistakes = [
+            "templates.a = 'true {id}'",
+            "templates.a = 'true {v}'\ndump.a = 'true'",
+            "templates.a = 'true {a|b'\ndump.a = 'true'",
+            "templates.a = '{v}'\ndomains.v = 'a{v}'\ndump.a = 'true'",
+            "templates.a = '> true'\ndump.a = 'true'",
+            "templates.a = '@uniq true'\ndump.a = 'true'",
+            "templates.a = 'true {wait 1s}'\ndump.a = 'true'",
+            "templates.a = 'a {wait 0.5s} b'\ndump.a = 'a'\ndriver = 'redis'",
+            "templates.a = ''\ndump.a = 'true'",
+            "templates.a = 'a'\ndump.a = 'a'\ntype = 'set'",
+            "templates.a = 'a'\ndump.a = 'a'\ndriver = 'sqlite'",
+            "templates.a = 'a'\nclient = 'sh'\nmask = ['a']",
+            "templates.a = 'a'\ndump.a = 'a'\nbackup = 'true'",
+        ];
+        let prefix = "machines.a.run = 'sleep 9'\n[workload.store]";
+        insta::assert_snapshot!(config_errors(prefix, &mistakes));
+    }
+
+    const STORE: &str =
+        "machines.a.run = 'sleep 9'\n[workload.store]\ntemplates.a = 'true'\ndump.a = 'true'";
+
+    #[test]
+    fn durable_after_with_a_command_recommends_a_barrier() {
+        let error = config_errors(STORE, &["durable_after = 'sync'"]);
+        assert!(error.contains("put `@barrier` before its template"), "{error}");
+    }
+
+    #[test]
+    fn fault_settings_that_a_store_would_ignore_are_refused() {
+        let file = |key| format!("{STORE}\n[faults]\n{key}");
+        for key in
+            ["boot_percent = 5", "delay_percent = 5", "clock_jumps = true", "split_segments = true"]
+        {
+            let error = load(&file(key)).expect_err(key);
+            assert!(error.contains(key), "{error}");
+            assert!(error.contains("has no effect: the store workload"), "{error}");
+        }
+        assert_eq!(load(&file("boot_percent = 0")).err(), None);
+    }
+}

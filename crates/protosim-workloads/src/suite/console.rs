@@ -268,3 +268,36 @@ fn ends_section(line: &str) -> bool {
         || ["FAIL", "failures:"].contains(&line)
         || starts.iter().any(|start| line.starts_with(start))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::suite::failure::{Exposure, place};
+
+    /// The place of each failed test in the output of a runner.
+    fn places(output: &str) -> Vec<String> {
+        let mut console = Console::default();
+        for line in output.lines() {
+            console.read(line);
+        }
+        let mut places = Vec::new();
+        for Test { name, status } in console.tests() {
+            if let TestStatus::Failed(text) = status {
+                places.push(place(&name, &text, Exposure::Faults));
+            }
+        }
+        places.sort();
+        places
+    }
+
+    /// The samples are the output of the real runners.
+    #[test]
+    fn failed_tests_are_named_without_junit() {
+        let mut entries = Vec::new();
+        for sample in include_str!("test_runners.txt").split("$ ").skip(1) {
+            let (command, output) = sample.split_once('\n').unwrap();
+            entries.push(format!("$ {command}\n{}", places(output).join("\n")));
+        }
+        insta::assert_snapshot!(entries.join("\n\n"));
+    }
+}

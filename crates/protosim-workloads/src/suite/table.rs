@@ -211,3 +211,14 @@ impl WorkloadSettings for Settings {
         }));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::test_support::config_errors;
+
+    #[test]
+    fn key_of_another_workload_is_refused_with_the_valid_ones() {
+        let prefix = "[machines.db]\nrun = 'sh'\n[workload.suite]\ncommand = 'sh'";
+        insta::assert_snapshot!(config_errors(prefix, &["keys = 3"]));
+    }
+}

@@ -15,6 +15,8 @@ mod ambiguity;
 mod control;
 mod copies;
 mod culprits;
+#[cfg(test)]
+mod tests;
 mod variation;
 
 use std::collections::{BTreeMap, BTreeSet};
