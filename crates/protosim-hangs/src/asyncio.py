@@ -4,6 +4,7 @@ Each task is a line `task ERROR`, followed by a line `frame FUNCTION LINE FILE` 
 innermost first. The error is empty while the task waits. Tabs separate the fields.
 """
 
+import contextlib
 import gc
 import os
 import sys
@@ -22,7 +23,7 @@ def describe(task):
     # This flag stays set until some code has retrieved the exception.
     elif task._log_traceback:
         exception = task.exception()
-        error = " ".join(f"{type(exception).__name__}: {exception}".split())
+        error = " ".join(f"{type(exception).__name__}: {exception}".splitlines())
         frames = traceback.walk_tb(exception.__traceback__)
     else:
         return []
@@ -35,7 +36,9 @@ try:
     gc.unfreeze()
     task_class = sys.modules["asyncio"].Task
     for task in [each for each in gc.get_objects() if issubclass(type(each), task_class)]:
-        for line in describe(task):
-            os.write(1, f"{line}\n".encode(errors="replace"))
+        # One exception that cannot be printed must not hide the other tasks.
+        with contextlib.suppress(Exception):
+            for line in describe(task):
+                os.write(1, f"{line}\n".encode(errors="replace"))
 finally:
     os._exit(0)

@@ -12,7 +12,8 @@ use protosim_kernel::{Machine, ThreadStatus};
 use crate::runtime::python_origin;
 use crate::stack::{Origin, Stack};
 
-const SCRIPT: &str = include_str!("asyncio.py");
+/// The script gets its own namespace, because the user's globals may shadow Python's builtins.
+const SCRIPT: &str = concat!("exec(r'''", include_str!("asyncio.py"), "''', {})");
 
 /// An event loop waits in one of these system calls.
 const POLLS: [&str; 3] = ["epoll_wait", "epoll_pwait", "epoll_pwait2"];
@@ -39,8 +40,8 @@ struct Task {
 
 impl AsyncioTasks {
     /// Adds the tasks of all processes on the machine with this `name`. The machine is forked, but
-    /// not changed.
-    pub fn collect(&mut self, name: &str, machine: &mut Machine) {
+    /// not changed. `redact` removes secrets from a line, before any error is abridged.
+    pub fn collect(&mut self, name: &str, machine: &mut Machine, redact: impl Fn(&mut String)) {
         let polls = |thread: &&ThreadStatus| {
             thread.call.as_ref().is_some_and(|call| POLLS.contains(&call.name))
         };
@@ -48,7 +49,9 @@ impl AsyncioTasks {
         for process in machine.processes() {
             if let Some(thread) = process.threads.iter().find(polls) {
                 let inspection = inspection.get_or_insert_with(|| machine.inspect());
-                self.add(name, &inspection.output_of_python(thread.tid, SCRIPT));
+                let mut lines = inspection.output_of_python(thread.tid, SCRIPT);
+                lines.iter_mut().for_each(&redact);
+                self.add(name, &lines);
             }
         }
     }
@@ -78,35 +81,43 @@ impl AsyncioTasks {
         }
     }
 
-    /// The error and the stack of each task that has died without any code noticing.
-    #[must_use]
-    pub fn deaths(&self) -> Vec<Part> {
-        let describe = |task: &Task| {
-            let title = format!(
-                "An asyncio task on {} has died, and nothing has awaited it: {}",
-                task.machines.join(", "),
-                task.error.as_ref()?
-            );
-            let mut frames = Vec::from_iter(task.frames.iter().map(|(frame, _)| short(frame)));
-            // The outer frames show what the task was for, and so matter most.
-            if frames.len() > MAX_FRAMES {
-                frames.splice(1..frames.len() - (MAX_FRAMES - 2), ["...".to_owned()]);
-            }
-            Some(Part::Stack { title, frames })
-        };
-        self.tasks.iter().filter_map(describe).take(MAX_DEATHS).collect()
+    /// The tasks that have died without any code noticing. Those in the user's code come first.
+    fn dead_tasks(&self) -> Vec<(&Task, &str)> {
+        let mut dead = Vec::from_iter(
+            self.tasks.iter().filter_map(|task| Some((task, task.error.as_deref()?))),
+        );
+        dead.sort_by_key(|(task, _)| !task.is_own());
+        dead
     }
 
-    /// Where the other tasks wait: one list for those in the user's code, and one for the rest.
+    /// A sentence about each task that has died without any code noticing.
     #[must_use]
-    pub fn waits(&self) -> Vec<Part> {
+    pub fn deaths(&self) -> Vec<Part> {
+        let dead = self.dead_tasks();
+        let sentence = |(task, error): &(&Task, &str)| {
+            let (name, machines) = (short(task.outermost()), task.machines.join(", "));
+            Part::prose(format!(
+                "The asyncio task {name} on {machines} has died unnoticed: {error}"
+            ))
+        };
+        let mut parts = Vec::from_iter(dead.iter().take(MAX_DEATHS).map(sentence));
+        if dead.len() > MAX_DEATHS {
+            let others = counted((dead.len() - MAX_DEATHS) as u64, "more task");
+            parts.push(Part::prose(format!("The same goes for {others}.")));
+        }
+        parts
+    }
+
+    /// The stacks of those dead tasks, and where the other tasks wait.
+    #[must_use]
+    pub fn details(&self) -> Vec<Part> {
+        let dead = self.dead_tasks().into_iter().take(MAX_DEATHS);
+        let mut parts = Vec::from_iter(dead.map(|(task, _)| task.stack()));
         let waiting = self.tasks.iter().filter(|task| task.error.is_none());
-        let (own, others): (Vec<_>, Vec<_>) =
-            waiting.partition(|task| task.frames.iter().any(|(_, origin)| *origin == Origin::Own));
-        let own = list("Your asyncio tasks are waiting:", &own);
-        own.into_iter()
-            .chain(list("The asyncio tasks of libraries are waiting:", &others))
-            .collect()
+        let (own, others): (Vec<_>, Vec<_>) = waiting.partition(|task| task.is_own());
+        parts.extend(list("Your asyncio tasks are waiting:", &own));
+        parts.extend(list("The asyncio tasks of libraries are waiting:", &others));
+        parts
     }
 }
 
@@ -119,10 +130,26 @@ fn list(title: &str, tasks: &[&Task]) -> Option<Part> {
 }
 
 impl Task {
-    /// Names the task by its outermost frame, and its wait by the innermost one.
+    fn is_own(&self) -> bool {
+        self.frames.iter().any(|(_, origin)| *origin == Origin::Own)
+    }
+
+    /// The frame that names the task.
+    fn outermost(&self) -> &Frame {
+        &self.frames[self.frames.len() - 1].0
+    }
+
+    fn stack(&self) -> Part {
+        let mut frames = Vec::from_iter(self.frames.iter().map(|(frame, _)| short(frame)));
+        // The outer frames show what the task was for, and so matter most.
+        if frames.len() > MAX_FRAMES {
+            frames.splice(1..frames.len() - (MAX_FRAMES - 2), ["...".to_owned()]);
+        }
+        Part::Stack { title: "Stack of the dead task:".to_owned(), frames }
+    }
+
     fn wait(&self) -> ListItem {
-        let [(innermost, _), (outermost, _)] =
-            [&self.frames[0], &self.frames[self.frames.len() - 1]];
+        let (innermost, outermost) = (&self.frames[0].0, self.outermost());
         let text = format!("{}: {}", self.machines.join(", "), short(outermost));
         let mut details = Vec::new();
         let own = self.frames.iter().find(|(_, origin)| *origin == Origin::Own);
@@ -174,29 +201,29 @@ frame\tfetch\t80\t/env/site-packages/queue/consumer.py";
 
     #[test]
     fn equal_waits_are_listed_once_with_the_code_of_the_user() {
-        let tasks = tasks(&[("a", WAITING), ("a", WAITING), ("b", WAITING), ("b", DEAD)]);
+        let tasks = tasks(&[("a", WAITING), ("a", WAITING), ("b", WAITING)]);
         let expected = "\
 Your asyncio tasks are waiting:
 
     a, b: run (queue/worker.py:40)
         has called charge (shop.py:5)
         waits in get (pool/core.py:9)";
-        assert_eq!(Vec::from_iter(tasks.waits().iter().map(Part::to_string)), [expected]);
+        assert_eq!(Vec::from_iter(tasks.details().iter().map(Part::to_string)), [expected]);
     }
 
     #[test]
     fn dead_task_has_its_error_and_its_stack() {
         let tasks = tasks(&[("a", &format!("a warning\n{WAITING}\n{DEAD}"))]);
-        let expected = "\
-An asyncio task on a has died, and nothing has awaited it: ConnectionError: reset
-
-    fetch (queue/consumer.py:80)";
-        assert_eq!(Vec::from_iter(tasks.deaths().iter().map(Part::to_string)), [expected]);
+        let sentence = "The asyncio task fetch (queue/consumer.py:80) on a has died unnoticed: \
+                        ConnectionError: reset";
+        assert_eq!(Vec::from_iter(tasks.deaths().iter().map(Part::to_string)), [sentence]);
+        let stack = "Stack of the dead task:\n\n    fetch (queue/consumer.py:80)";
+        assert_eq!(tasks.details()[0].to_string(), stack);
     }
 
     #[test]
     fn task_within_the_standard_library_is_left_out() {
         let output = "task\t\nframe\tsleep\t6\t/usr/lib/python3.11/asyncio/tasks.py";
-        assert!(tasks(&[("a", output)]).waits().is_empty());
+        assert!(tasks(&[("a", output)]).details().is_empty());
     }
 }

@@ -87,18 +87,23 @@ pub(crate) fn find<'a>(graph: &'a Graph<'a>) -> Option<Culprits<'a>> {
     };
     if evidence == Evidence::BlockedCommand {
         add_pollers(&mut nodes, &ranked);
-    } else if evidence == Evidence::BlockedEventLoop {
-        // The loop may be waiting for a thread that needs a result from the loop.
-        let awaits_future = |node: &Node<'_>| matches!(&node.thread.wait, Wait::Notification(what) if what == PYTHON_FUTURE);
-        let siblings = graph.nodes().filter(|node| node.is_sibling(first) && !nodes.contains(node));
-        nodes.extend(Vec::from_iter(siblings.filter(awaits_future)));
     }
+
     ranked.retain(|(other, node)| {
         other.certainty() != Certainty::Possible
             && node.thread.stack.origin() == Origin::Own
             && !nodes.contains(node)
     });
-    Some(Culprits { evidence, nodes, others: ranked.into_iter().map(|(_, node)| node).collect() })
+    let mut others = Vec::from_iter(ranked.into_iter().map(|(_, node)| node));
+    if evidence == Evidence::BlockedEventLoop {
+        // The loop may be waiting for a thread that needs a result from the loop.
+        others.extend(graph.nodes().filter(|node| node.is_sibling(first) && awaits_future(*node)));
+    }
+    Some(Culprits { evidence, nodes, others })
+}
+
+fn awaits_future(node: Node<'_>) -> bool {
+    matches!(&node.thread.wait, Wait::Notification(what) if what == PYTHON_FUTURE)
 }
 
 /// A command that polls forever never waits long, so its idle helpers would get all the blame.
@@ -129,7 +134,10 @@ fn evidence<'a>(graph: &'a Graph<'a>, node: Node<'a>) -> Option<Evidence> {
         }
     }
     let is_command = node.expectation() == Some(Expectation::Exits);
-    (is_command && node.thread.stack.origin() == Origin::Own).then_some(Evidence::UnfinishedCommand)
+    // The stack of a task ends before the user's code that has started its event loop.
+    let stack = &node.thread.stack;
+    let is_own = stack.origin() == Origin::Own || stack.frames.last().is_some_and(is_event_loop);
+    (is_command && is_own).then_some(Evidence::UnfinishedCommand)
 }
 
 /// Whether a task or a callback of asyncio waits for another thread. A command is blamed for such
@@ -363,7 +371,16 @@ mod tests {
             thread(3, future, "std_result lib_report"),
             thread(4, Wait::Sleep, "lib_tick"),
         ]);
-        assert_eq!(blame([worker]), Some((Evidence::BlockedEventLoop, vec![1, 3])));
+        let graph = graph([worker]);
+        let culprits = find(&graph).unwrap();
+        assert_eq!(culprits.evidence, Evidence::BlockedEventLoop);
+        assert_eq!([tids(&culprits.nodes), tids(&culprits.others)], [[1], [3]]);
+    }
+
+    #[test]
+    fn command_that_sleeps_in_the_task_of_a_library_is_unfinished() {
+        let process = command([thread(1, Wait::Sleep, "lib_retry std__run_once")]);
+        assert_eq!(blame([process]), Some((Evidence::UnfinishedCommand, vec![1])));
     }
 
     #[test]

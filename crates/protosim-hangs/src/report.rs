@@ -9,6 +9,7 @@ use protosim_kernel::{ConnectionStatus, Resource};
 
 use crate::culprit::{Culprits, Evidence};
 use crate::graph::{Graph, Node};
+use crate::runtime::is_event_loop;
 use crate::stack::{Origin, Stack, abbreviated};
 use crate::thread::{Holder, Lock, Thread, ThreadId, Wait};
 
@@ -30,8 +31,8 @@ pub(crate) fn parts<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> Vec<Pa
     }
 
     let mut printed = Vec::new();
-    // The stack of an idle event loop is the same in every program.
-    for node in shown.iter().filter(|node| !is_event_loop_of_library(node.thread)) {
+    // An idle loop of asyncio has the same stack in every program. Its tasks are listed instead.
+    for node in shown.iter().filter(|node| !is_idle_event_loop(node.thread)) {
         let frames = frames(&node.thread.stack);
         if !frames.is_empty() && !printed.contains(&frames) {
             printed.push(frames.clone());
@@ -56,8 +57,9 @@ pub(crate) fn parts<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> Vec<Pa
     parts
 }
 
-fn is_event_loop_of_library(thread: &Thread) -> bool {
-    matches!(thread.wait, Wait::Events(_)) && thread.stack.origin() < Origin::Own
+fn is_idle_event_loop(thread: &Thread) -> bool {
+    let mut inner = thread.stack.frames.iter().take_while(|(_, origin)| *origin == Origin::Runtime);
+    matches!(thread.wait, Wait::Events(_)) && inner.any(is_event_loop)
 }
 
 fn heading(Culprits { evidence, nodes, .. }: &Culprits<'_>) -> &'static str {

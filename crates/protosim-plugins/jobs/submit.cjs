@@ -14,11 +14,14 @@ const WARMED_UP = "/tmp/protosim-warmed-up";
 
 const report = (text) => fs.writeSync(1, `protosim-submit ${text}\n`);
 
-// One line with the error and its innermost frames, which tabs separate.
+// One line with the error and some of its frames, which tabs separate.
 function describe(error) {
   const lines = String(error?.stack).split("\n").map((line) => line.trim());
-  const frames = lines.filter((line) => line.startsWith("at ") && !line.includes("node:"));
-  return [String(error).replace(/\s+/g, " "), ...frames.slice(0, FRAMES_MAX)].join("\t");
+  const isForeign = (line) => line.includes("node:") || line.includes(__filename);
+  const frames = lines.filter((line) => line.startsWith("at ") && !isForeign(line));
+  // The outermost frame is usually the user's.
+  frames.splice(FRAMES_MAX - 1, frames.length - FRAMES_MAX);
+  return [String(error).replace(/\s+/g, " "), ...frames].join("\t");
 }
 
 async function main() {

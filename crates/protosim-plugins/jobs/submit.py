@@ -45,14 +45,16 @@ async def submit(function, job):
 
 
 def describe(error):
-    """One line with the error and its innermost frames, which tabs separate."""
+    """One line with the error and some of its frames, which tabs separate."""
     words = " ".join(traceback.format_exception_only(type(error), error)[-1].split())
     frames = [
         f"at {frame.f_code.co_name} ({frame.f_code.co_filename}:{line})"
         for frame, line in traceback.walk_tb(error.__traceback__)
         if frame.f_code.co_filename != __file__
     ]
-    return "\t".join([words, *reversed(frames[-FRAMES_MAX:])])
+    # The outermost frame is the user's.
+    del frames[1 : -(FRAMES_MAX - 1)]
+    return "\t".join([words, *reversed(frames)])
 
 
 async def call(function, number, job):

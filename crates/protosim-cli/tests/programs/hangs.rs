@@ -98,7 +98,7 @@ fn library_that_deadlocks_in_a_finalizer_has_its_stack_shown() {
 
 #[test]
 fn stuck_event_loop_shows_its_dead_and_its_waiting_tasks() {
-    let source = "import asyncio
+    let source = "import asyncio; type = 'shadows a builtin'
 async def produce(orders):
     raise KeyError('sold out')
 async def main():

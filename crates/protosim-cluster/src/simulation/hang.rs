@@ -2,6 +2,8 @@
 //!
 //! `protosim-hangs` does the analysis, in forks of the machines. Other runs pay nothing for it.
 
+use std::sync::Arc;
+
 use protosim_engine::engine::NodeIndex;
 use protosim_engine::run::{Finding, Part};
 use protosim_hangs::{AsyncioTasks, Certainty, Subject};
@@ -44,15 +46,16 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
 /// Adds the asyncio tasks of the suspects to the message. That takes a fork of each Python process,
 /// so trials do without it.
 pub(super) fn add_tasks(world: &mut World, finding: &mut Finding) {
+    let config = Arc::clone(&world.monitor().cluster.config);
     let mut tasks = AsyncioTasks::default();
     for subject in subjects(world, finding).into_iter().filter(|subject| subject.is_suspect) {
-        tasks.collect(subject.name, subject.kernel);
+        tasks.collect(subject.name, subject.kernel, |line| config.redact(line));
     }
     let parts = &mut finding.message.parts;
     // The waits of threads come first, and the story of a job follows.
     let position = parts.iter().position(|part| matches!(part, Part::Timeline { .. }));
     let position = position.unwrap_or(parts.len());
-    parts.splice(position..position, tasks.waits());
+    parts.splice(position..position, tasks.details());
     parts.splice(0..0, tasks.deaths());
 }
 

@@ -127,7 +127,7 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
         let mut others: Vec<_> = others.iter().collect();
         others.sort_by_key(|other| (other.change.is_none(), other.calls.is_empty()));
         let shown = others.iter().take(MAX_OVERTAKERS);
-        let mut items = Vec::from_iter(shown.map(|other| overtaker(kernel, other, script)));
+        let mut items = Vec::from_iter(shown.map(|other| overtaker(kernel, other)));
         if others.len() > MAX_OVERTAKERS {
             items.push(ListItem::new(format!("and {} more", others.len() - MAX_OVERTAKERS)));
         }
@@ -233,17 +233,18 @@ pub(super) fn frames(mut native: Vec<String>, script: &[String]) -> impl Iterato
     native.into_iter().take(MAX_FRAMES).chain(script.iter().take(MAX_FRAMES).cloned())
 }
 
-/// What a thread has done during a hold. `script` has the frames of the held thread in Python, whose
-/// machine code would mean nothing to a user.
-fn overtaker(kernel: &Machine, other: &Overtaker, script: &[String]) -> ListItem {
+/// What a thread has done during a hold, and where in the user's compiled code.
+fn overtaker(kernel: &Machine, other: &Overtaker) -> ListItem {
     let site = |(name, stack): &(&str, Vec<Location>)| {
-        let frame = kernel.describe(stack).into_iter().find(|frame| is_own(frame))?;
-        Some(format!("{name} in {}", without_directory(&frame)))
+        let frames = kernel.describe(stack);
+        // With debug information, CPython's own sources would look like the user's.
+        if frames.iter().any(|frame| frame.starts_with("_PyEval")) {
+            return None;
+        }
+        let frame = frames.iter().find(|frame| is_own(frame))?;
+        Some(format!("{name} in {}", without_directory(frame)))
     };
-    let mut details = Vec::new();
-    if script.is_empty() {
-        details.extend(other.calls.iter().filter_map(site).take(MAX_CALL_SITES));
-    }
+    let details = other.calls.iter().filter_map(site).take(MAX_CALL_SITES).collect();
     ListItem { text: describe(other), details }
 }
 

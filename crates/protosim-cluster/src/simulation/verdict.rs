@@ -73,9 +73,6 @@ impl Simulation {
             if !controls.is_trial {
                 let notes = &run.world.monitor().notes;
                 suspects = notes.transcript.suspects(&cluster.config, finding);
-                if is_hang(finding) {
-                    hang::add_tasks(run.world, finding);
-                }
                 add_context(finding, run.world, &scenario, extent.has_booted);
             }
             redact(finding, &cluster.config);
@@ -196,8 +193,11 @@ fn take_test_results(judgement: &mut Judgement, scenario: &Scenario, pause: Span
     }
 }
 
-/// Adds the evidence that helps with any failure: held threads, settings and logs.
-fn add_context(finding: &mut Finding, world: &World, scenario: &Scenario, has_booted: bool) {
+/// Adds the evidence that helps with any failure: tasks, held threads, settings and logs.
+fn add_context(finding: &mut Finding, world: &mut World, scenario: &Scenario, has_booted: bool) {
+    if is_hang(finding) {
+        hang::add_tasks(world, finding);
+    }
     let Monitor { cluster, notes, record, .. } = world.monitor();
     let message = &mut finding.message;
     if has_booted {

@@ -131,7 +131,7 @@ impl CauseClass {
                 "Enforce the order that the code assumes: take a lock, or wait for the other side."
             }
             Self::Hang => {
-                "Check if a wake-up or a close can come before the wait, and the order of locks."
+                "Check that no wake-up can come before its wait begins, and take locks in one order."
             }
             Self::Stuck => "Give each wait a way out, for the case that its partner has given up.",
             Self::Fault => "Make each request safe to repeat, and reconnect after an error.",

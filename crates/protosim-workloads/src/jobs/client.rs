@@ -422,7 +422,11 @@ impl Client {
         let Some(Open { operation, .. }) = self.open.take() else { return };
         machine.emit(match outcome.clone() {
             Ok(output) => Event::Returned(Answer::from(output)),
-            Err(error) => Event::GaveUp(submitter::without_frames(&error).to_owned()),
+            Err(error) => {
+                let mut reason = submitter::without_frames(&error).to_owned();
+                self.jobs.config.redact(&mut reason);
+                Event::GaveUp(reason)
+            }
         });
 
         let Some(ending) = &mut self.ending else {

@@ -7,10 +7,14 @@
 use protosim_cluster::config::Config;
 use protosim_cluster::machine::{output, reason};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
+use protosim_engine::format::abridged;
 use protosim_traffic::http::Head;
 
 use super::id::JobId;
 use super::trail::{Sighting, Trail};
+
+/// A longer log line is abridged in a report.
+const LINE_CHARS: usize = 160;
 
 /// A message with one of these reports a fault, or says that the application copes with one.
 const ROUTINE_WORDS: [&str; 6] =
@@ -26,7 +30,9 @@ pub(super) struct LoggedError {
     node: NodeIndex,
     /// The job that the error names.
     job: Option<JobId>,
+    /// The start of the line, without anything that varies between runs.
     words: String,
+    line: String,
 }
 
 impl LoggedError {
@@ -47,7 +53,7 @@ impl LoggedError {
             return None;
         }
         let job = JobId::find(line.as_bytes()).next();
-        Some(Self { at, node, job, words })
+        Some(Self { at, node, job, words, line })
     }
 
     /// The error as a part of a signature.
@@ -58,7 +64,10 @@ impl LoggedError {
     /// The error as a sentence of a report.
     pub(super) fn sentence(&self, config: &Config) -> String {
         let machine = config.name(self.node.number());
-        format!("After the last job, {machine} logged an error at {}: {}", self.at, self.words)
+        let mut line = self.line.clone();
+        config.redact(&mut line);
+        let line = abridged(&line, LINE_CHARS);
+        format!("{machine} has handled no job since it logged this at {}: {line}", self.at)
     }
 }
 

@@ -197,6 +197,13 @@ impl<'a, S: Reducible> Search<'a, S> {
         trial == Trial::Same
     }
 
+    /// Goes back to an earlier case, which has failed at this cost.
+    pub(super) fn revert(&mut self, case: S::Case, cost: u64) {
+        self.best = case;
+        self.cost = cost;
+        self.report(true);
+    }
+
     fn report(&self, has_improved: bool) {
         (self.on_progress)(Progress {
             best: &self.best,
