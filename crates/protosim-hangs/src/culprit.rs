@@ -95,15 +95,22 @@ pub(crate) fn find<'a>(graph: &'a Graph<'a>) -> Option<Culprits<'a>> {
             && !nodes.contains(node)
     });
     let mut others = Vec::from_iter(ranked.into_iter().map(|(_, node)| node));
-    if evidence == Evidence::BlockedEventLoop {
-        // The loop may be waiting for a thread that needs a result from the loop.
-        others.extend(graph.nodes().filter(|node| node.is_sibling(first) && awaits_future(*node)));
-    }
+    let siblings = graph.nodes().filter(|node| node.is_sibling(first) && !nodes.contains(node));
+    others.extend(siblings.filter(|node| may_be_awaited(*node, evidence)));
     Some(Culprits { evidence, nodes, others })
 }
 
-fn awaits_future(node: Node<'_>) -> bool {
-    matches!(&node.thread.wait, Wait::Notification(what) if what == PYTHON_FUTURE)
+/// Whether the culprits with this `evidence` may be waiting for a thread that looks idle.
+fn may_be_awaited(node: Node<'_>, evidence: Evidence) -> bool {
+    match (evidence, &node.thread.wait) {
+        // The thread needs a result from the blocked loop.
+        (Evidence::BlockedEventLoop, Wait::Notification(what)) => what == PYTHON_FUTURE,
+        // A test waits for its own server to stop.
+        (Evidence::BlockedCommand, Wait::File(Resource::Listener { .. })) => {
+            node.thread.stack.origin() == Origin::Own
+        }
+        _ => false,
+    }
 }
 
 /// A command that polls forever never waits long, so its idle helpers would get all the blame.
@@ -375,6 +382,13 @@ mod tests {
         let culprits = find(&graph).unwrap();
         assert_eq!(culprits.evidence, Evidence::BlockedEventLoop);
         assert_eq!([tids(&culprits.nodes), tids(&culprits.others)], [[1], [3]]);
+    }
+
+    #[test]
+    fn blocked_command_is_listed_with_its_own_server() {
+        let graph = graph([command([thread(1, queue(), "test"), thread(2, LISTENER, "serve")])]);
+        let culprits = find(&graph).unwrap();
+        assert_eq!([tids(&culprits.nodes), tids(&culprits.others)], [[1], [2]]);
     }
 
     #[test]
