@@ -220,10 +220,11 @@ fn stall(fault: &Fault, affected: &str) -> String {
 /// Only the first mention counts, because the rest of a sentence may quote the program.
 #[must_use]
 pub fn without_test_machine(text: &str) -> String {
-    const PHRASES: [(&str, &str); 9] = [
+    const PHRASES: [(&str, &str); 10] = [
         ("On c0, thread", "Thread"),
         ("c0: thread", "thread"),
         ("c0: goroutine", "goroutine"),
+        ("c0: task", "task"),
         ("c0 runs", "the test process"),
         (" on c0 ", " "),
         (" on c0:", ":"),

@@ -150,7 +150,7 @@ impl Task {
 
     fn wait(&self) -> ListItem {
         let (innermost, outermost) = (&self.frames[0].0, self.outermost());
-        let text = format!("{}: {}", self.machines.join(", "), short(outermost));
+        let text = format!("{}: task {}", self.machines.join(", "), short(outermost));
         let mut details = Vec::new();
         let own = self.frames.iter().find(|(_, origin)| *origin == Origin::Own);
         if let Some((own, _)) = own.filter(|(own, _)| own != innermost && own != outermost) {
@@ -205,7 +205,7 @@ frame\tfetch\t80\t/env/site-packages/queue/consumer.py";
         let expected = "\
 Your asyncio tasks are waiting:
 
-    a, b: run (queue/worker.py:40)
+    a, b: task run (queue/worker.py:40)
         has called charge (shop.py:5)
         waits in get (pool/core.py:9)";
         assert_eq!(Vec::from_iter(tasks.details().iter().map(Part::to_string)), [expected]);
