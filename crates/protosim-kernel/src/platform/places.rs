@@ -23,7 +23,7 @@ pub enum Activation {
     Wakeup,
     /// After any other system call, where Linux may preempt the thread.
     SyscallExit,
-    /// Any of those three, while another thread is ready to run too.
+    /// When a thread starts or returns from a system call, while another one is ready to run too.
     Contention,
     /// When a sleep or a timeout has run out.
     TimerExpiry,
