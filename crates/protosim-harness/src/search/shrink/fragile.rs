@@ -15,7 +15,7 @@ use protosim_engine::scenario::{Action, Scenario, UntypedStep};
 use protosim_engine::system::System;
 
 use super::remove::{self, modified, node_number};
-use super::search::{Candidates, End, Search};
+use super::search::{Candidates, Search};
 use super::{Pass, SameFailure, client_count, packet_faults, requests, servers, steps, thin};
 use super::{crash_points, recorded, renumber, schedules, shortcuts, simplify, stalls};
 
@@ -108,20 +108,11 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
     if system.tested_command.is_none() || !fails_in_time {
         shorten_run(search);
     }
-    if search.end == End::Shortest {
-        locate_overtaking(system, search);
-    }
-}
-
-/// Replaces a fixed order of threads by one stall, unless that would blame the wrong line.
-fn locate_overtaking(system: &System, search: &mut Search<'_, SameFailure>) {
-    let (before, cost) = (search.best.clone(), search.cost);
-    let pass = simplify(|scenario| schedules::single_overtaking(system, scenario));
-    if search.reduce_once(&[pass])
-        && !schedules::other_lengths(&search.best).all(|other| search.subject.occurs_in(&other))
-    {
-        search.revert(before, cost);
-    }
+    // A stall that fails the run only by luck would blame the wrong line.
+    search.reduce_if_confirmed(
+        simplify(|scenario| schedules::single_overtaking(system, scenario)),
+        schedules::other_lengths,
+    );
 }
 
 /// Ends the faults earlier. It assumes that if a duration is too short, all shorter ones are too.

@@ -104,8 +104,8 @@ pub(super) fn single_overtaking<'a>(
 
 /// The scenario with other lengths for its stall at a moment of contention. If that stall is the
 /// cause of the failure, and has not merely changed the later random choices, these fail too.
-pub(super) fn other_lengths(scenario: &Scenario) -> impl Iterator<Item = Scenario> {
-    [60, 80, 130].into_iter().map(|percent| {
+pub(super) fn other_lengths(scenario: &Scenario) -> Vec<Scenario> {
+    let with_length = |percent| {
         modified(scenario, |changed| {
             for step in &mut changed.steps {
                 if let Some(Fault::Stall { span, at: Some(place), .. }) = step.action.fault_mut()
@@ -115,7 +115,8 @@ pub(super) fn other_lengths(scenario: &Scenario) -> impl Iterator<Item = Scenari
                 }
             }
         })
-    })
+    };
+    [60, 80, 130].map(with_length).into()
 }
 
 /// A step like `step` that holds one thread briefly, once `after` visits of `place` have passed.

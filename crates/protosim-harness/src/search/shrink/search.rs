@@ -197,13 +197,6 @@ impl<'a, S: Reducible> Search<'a, S> {
         trial == Trial::Same
     }
 
-    /// Goes back to an earlier case, which has failed at this cost.
-    pub(super) fn revert(&mut self, case: S::Case, cost: u64) {
-        self.best = case;
-        self.cost = cost;
-        self.report(true);
-    }
-
     fn report(&self, has_improved: bool) {
         (self.on_progress)(Progress {
             best: &self.best,
@@ -241,6 +234,32 @@ impl<'a, S: Reducible> Search<'a, S> {
             };
         }
         has_shrunk
+    }
+
+    /// Does one pass, but keeps its result only if all `variants` of that result fail in the same
+    /// way. They run even if the budget is spent, so there should be few.
+    pub(super) fn reduce_if_confirmed(
+        &mut self,
+        pass: Pass<'_, S::Case>,
+        variants: fn(&S::Case) -> Vec<S::Case>,
+    ) {
+        let (before, cost_before) = (self.best.clone(), self.cost);
+        if !self.reduce_once(&[pass]) {
+            return;
+        }
+        let mut runner = self.subject.runner();
+        for variant in variants(&self.best) {
+            let (trial, cost) = self.subject.run(&mut runner, &variant, u64::MAX);
+            self.runs += 1;
+            self.spent += cost;
+            if trial != Trial::Same {
+                self.best = before;
+                self.cost = cost_before;
+                self.report(true);
+                return;
+            }
+            self.report(false);
+        }
     }
 
     /// Removes the whole list, then halves, quarters and so on, down to single items.
@@ -448,6 +467,24 @@ mod tests {
         let (_, runs, _, end) = search(2, Budget { runs_max: 23, ..Budget::default() });
         assert_eq!((runs, end), (23, End::Spent));
         // Taking the fastest candidate instead would give another result on each machine.
+    }
+
+    #[test]
+    fn smaller_case_is_kept_only_if_its_variants_fail_too() {
+        let reduce_to = |least| {
+            let case = Sum { terms: vec![7, 11], least: 20 };
+            let mut search = Search::new(&Arithmetic, case, 38, 1, Budget::default());
+            let pass = Pass::Simplify(Box::new(move |case: &Sum| {
+                Box::new(std::iter::once(Sum { least, ..case.clone() }))
+            }));
+            search.reduce_if_confirmed(pass, |case| {
+                [case.least + 1, case.least - 1].map(|least| Sum { least, ..case.clone() }).into()
+            });
+            (search.best.least, search.cost, search.runs)
+        };
+        assert_eq!(reduce_to(6), (6, 24, 3));
+        // The case still fails with 5, but its variant with 4 does not.
+        assert_eq!(reduce_to(5), (20, 38, 3));
     }
 
     #[test]
