@@ -50,7 +50,7 @@ def describe(error):
     frames = [
         f"at {frame.f_code.co_name} ({frame.f_code.co_filename}:{line})"
         for frame, line in traceback.walk_tb(error.__traceback__)
-        if frame.f_code.co_filename != __file__
+        if frame.f_globals.get("__name__") not in (__name__, ThreadPoolExecutor.__module__)
     ]
     # The outermost frame is the user's.
     del frames[1 : -(FRAMES_MAX - 1)]

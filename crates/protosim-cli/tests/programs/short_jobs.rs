@@ -38,6 +38,18 @@ fn job_in_node_fails_in_the_same_way() {
 }
 
 #[test_kind::needs(redis)]
+fn error_of_the_submit_function_has_its_frames() {
+    let project = project("python3", "app.py", "");
+    // Only the first call succeeds, which warms the client up during the boot.
+    let once = "tickets = [1]\ndef submit(job):\n    tickets.pop()";
+    project.write("app.py", project.read("app.py").replace("def submit(job):", once));
+    project
+        .run(CALM)
+        .has(exit::NO_PROGRESS, &["IndexError", "at submit (", "app.py:17)"])
+        .lacks("concurrent/futures");
+}
+
+#[test_kind::needs(redis)]
 fn id_that_is_declared_unique_is_submitted_again() {
     // With outages, this queue would also lose jobs.
     let project = project("python3", "app.py", "unique = true\n[faults]\nkinds = ['job']");
