@@ -166,20 +166,10 @@ fn mocha() {
     project.write("a.test.js", "it('a', () => { if (process.argv.length > 6) throw Error(); });");
     test(&project, 1, "npm test").exits(exit::OK);
 
-    for name in ["x", "y"] {
-        let source = format!(
-            "const fs = require('fs');
-            it('saves', async () => {{
-                fs.writeFileSync('notes', '{name}');
-                await new Promise((done) => setTimeout(done, 20));
-                if (fs.readFileSync('notes', 'utf8') !== '{name}') throw Error('overwritten');
-            }});"
-        );
-        project.write(&format!("{name}.js"), source);
+    // The oldest supported release has no `--parallel`.
+    if !project.shell("npx mocha --version").text.starts_with("5.") {
+        check_parallel_mocha(&project);
     }
-    test(&project, 4, "npx mocha --parallel x.js y.js").has(exit::SAFETY, &["in parallel with"]);
-    project.shell(r#"sed -i "s/'notes'/'notes' + process.env.MOCHA_WORKER_ID/" x.js y.js"#);
-    test(&project, 4, "npx mocha --parallel x.js y.js").exits(exit::OK);
 
     // A failed hook belongs to its test only if it runs for each test.
     project.write(
@@ -194,6 +184,24 @@ fn mocha() {
         .has(exit::SAFETY, &["1 skipped", "a.test.js > each > a", "a.test.js > all"])
         .lacks("all > b: failed")
         .lacks("a.test.js > filtered");
+}
+
+/// Two files of tests conflict if they share a file, and pass once each worker has its own.
+fn check_parallel_mocha(project: &Project) {
+    for name in ["x", "y"] {
+        let source = format!(
+            "const fs = require('fs');
+            it('saves', async () => {{
+                fs.writeFileSync('notes', '{name}');
+                await new Promise((done) => setTimeout(done, 20));
+                if (fs.readFileSync('notes', 'utf8') !== '{name}') throw Error('overwritten');
+            }});"
+        );
+        project.write(&format!("{name}.js"), source);
+    }
+    test(project, 4, "npx mocha --parallel x.js y.js").has(exit::SAFETY, &["in parallel with"]);
+    project.shell(r#"sed -i "s/'notes'/'notes' + process.env.MOCHA_WORKER_ID/" x.js y.js"#);
+    test(project, 4, "npx mocha --parallel x.js y.js").exits(exit::OK);
 }
 
 #[test_kind::needs(registries)]
