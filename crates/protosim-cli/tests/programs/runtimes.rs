@@ -1,6 +1,8 @@
 //! Race conditions in Go, Python, Ruby, Java and .NET, whose runtimes stand between threads and the
 //! user's code.
 
+use std::ops::Range;
+
 use crate::support::{Project, exit};
 
 fn suite(name: &str, command: &str) -> Project {
@@ -12,9 +14,13 @@ fn suite(name: &str, command: &str) -> Project {
 }
 
 fn sweep(mode: &str, seeds: u32) -> String {
+    sweep_range(mode, 0..seeds)
+}
+
+fn sweep_range(mode: &str, seeds: Range<u32>) -> String {
     format!(
         "sweep --only-faults delay --jobs 1 --no-regressions --max-failures 1 \
-         --set mode={mode} --seeds 0..{seeds}"
+         --set mode={mode} --seeds {seeds:?}"
     )
 }
 
@@ -33,7 +39,20 @@ fn java() -> Project {
 
 #[test]
 fn python_thread_loses_the_interpreter_lock_within_a_statement() {
-    python().run(&sweep("racy", 300)).has(exit::SAFETY, &["racy (", "seats.py:13)"]);
+    let project = python();
+    // Delayed system calls can expose this race too, without a preemption in the statement. Which
+    // seed fails in which way depends on the host, so the sweep resumes after such a failure.
+    let mut first_seed = 0;
+    loop {
+        let output = project.run(&sweep_range("racy", first_seed..300));
+        output.exits(exit::SAFETY);
+        if output.text.contains("racy (") {
+            output.has(exit::SAFETY, &["seats.py:13)"]);
+            return;
+        }
+        let (_, rest) = output.text.split_once("found: seed ").unwrap();
+        first_seed = rest.split(' ').next().unwrap().parse::<u32>().unwrap() + 1;
+    }
 }
 
 #[test_kind::slow]
