@@ -42,7 +42,8 @@ fn stored_race_replays_until_it_is_fixed() {
         .has(exit::BAD_HISTORY, &["`posts.likes` at 1 instead of 2"]);
 
     project.edit_config("wal", "wal locked");
-    project.run("sweep").has(exit::OK, &["· 1 passed", "skipped as a fixture: POST /reset"]);
+    let pairs = "pairs: 1 had no quota to exceed · 1 passed";
+    project.run("sweep").has(exit::OK, &[pairs, "skipped as a fixture: POST /reset"]);
 }
 
 #[test_kind::slow]
