@@ -326,6 +326,7 @@ mod tests {
         let text = "An assertion on c0 does not hold: job lost on c0 too";
         assert_eq!(without_test_machine(text), "An assertion does not hold: job lost on c0 too");
         assert_eq!(without_test_machine("c0"), "test");
+        assert_eq!(without_test_machine("c0: task run (shop.py:5)"), "task run (shop.py:5)");
     }
 
     #[test]
