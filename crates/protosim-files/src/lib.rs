@@ -1,0 +1,11 @@
+//! Reads and writes the files of users, in the same way for all commands.
+//!
+//! - [`read_text`] and [`decode`] turn every text file into a string.
+//! - [`write`] replaces the content of a file and nothing else about it.
+//! - [`write_output`] also refuses to replace a file of another kind.
+
+mod text;
+mod write;
+
+pub use text::{NotText, TEXT_BYTES_MAX, decode, read_text};
+pub use write::{check_output, write, write_output};
