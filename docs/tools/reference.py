@@ -145,7 +145,7 @@ def configuration(schema):
 Durations are strings such as `"250ms"` or `"15m"`, in [simulated time](../concepts/run.md).
 Regular expressions match anywhere in a line. Host paths are relative to the file, and most strings
 accept [placeholders](../guides/cluster.md#placeholders). Booleans default to false unless noted.
-An *experimental* key [may change](stability.md) in any release."""
+An *experimental* key is [more likely to change](stability.md) than the others."""
     yield from key_sections([], schema, "These keys must come before the first table.")
 
 
@@ -251,7 +251,7 @@ def commands(protosim):
     yield "# Commands"
     yield """\
 `-h` lists the common options of a command, and `--help` all of them. An *experimental* command or option
-[may change](stability.md) in any release. See also the [exit codes](exit-codes.md)."""
+is [more likely to change](stability.md) than the others. See also the [exit codes](exit-codes.md)."""
     for page in pages:
         yield f"## `{page.command}`"
         about = page.about.rstrip(".") + "."

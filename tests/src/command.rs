@@ -64,7 +64,8 @@ pub(crate) fn cargo_build() -> Command {
     let target = profile.parent().expect("a profile has a directory in the target directory");
     let mut build = Command::new(env!("CARGO"));
     build.args(["build", "--quiet", "--locked", "--workspace", "--bin", "vsr-sim"]);
-    build.args(["--bin", "protosim", "--example", "pair", "--example", "raft"]);
+    build.args(["--bin", "protosim", "--bin", "linearizability"]);
+    build.args(["--example", "pair", "--example", "raft"]);
     build.arg("--target-dir").arg(target);
     // The profiles `dev` and `test` share a directory. Tests have the second one.
     let name = profile.file_name().filter(|name| *name != "debug");
