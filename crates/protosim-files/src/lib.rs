@@ -2,10 +2,11 @@
 //!
 //! - [`read_text`] and [`decode`] turn every text file into a string.
 //! - [`write`] replaces the content of a file and nothing else about it.
+//! - [`write_private`] makes the file readable only for its owner.
 //! - [`write_output`] also refuses to replace a file of another kind.
 
 mod text;
 mod write;
 
 pub use text::{NotText, TEXT_BYTES_MAX, decode, read_text};
-pub use write::{check_output, write, write_output};
+pub use write::{check_output, write, write_output, write_private};

@@ -19,6 +19,19 @@ const HEAD_BYTES: u64 = 4096;
 ///
 /// When the file cannot be written.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_file(path, bytes, false)
+}
+
+/// Like [`write`], but only the owner can read a regular file afterwards, whatever its mode was.
+///
+/// # Errors
+///
+/// When the file cannot be written.
+pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_file(path, bytes, true)
+}
+
+fn write_file(path: &Path, bytes: &[u8], is_private: bool) -> io::Result<()> {
     let existing = metadata(path)?;
     if existing.as_ref().is_some_and(|metadata| !metadata.is_file()) {
         return OpenOptions::new().write(true).open(path)?.write_all(bytes);
@@ -31,9 +44,15 @@ pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.tmp", std::process::id()));
     let temporary = path.with_file_name(name);
-    let written = File::create(&temporary).and_then(|mut file| {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true);
+    #[cfg(unix)]
+    if is_private {
+        std::os::unix::fs::OpenOptionsExt::mode(options.create_new(true), 0o600);
+    }
+    let written = options.open(&temporary).and_then(|mut file| {
         // The mode comes first, so that the content of a private file is never readable.
-        if let Some(metadata) = existing {
+        if let Some(metadata) = existing.filter(|_| !is_private) {
             file.set_permissions(metadata.permissions())?;
         }
         file.write_all(bytes)?;
