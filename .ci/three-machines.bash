@@ -5,6 +5,8 @@
 # unless the cluster works afterwards.
 
 processes=()
+# The page's first command that starts a node, with which the nodes also restart.
+serve=()
 trap stop_nodes EXIT
 
 # on INDEX ARGUMENT...: replaces the shell by vsr-kv, with the arguments adapted to that machine.
@@ -49,7 +51,6 @@ start_nodes() {
 
 vsr-kv() {
   local node=(--directory 0/vsr-kv --index 0 --nodes "$NODES")
-  local serve=(serve "${node[@]}" --listen 0.0.0.0:6379 --metrics 0.0.0.0:8379)
   case "$*" in
     format*) (on 0 "$@") && (on 1 "$@") && (on 2 "$@") ;;
     serve*--distrust-disk)
@@ -61,7 +62,7 @@ vsr-kv() {
       kill "${processes[0]}" && wait "${processes[0]}"
       start_node 0 "$@" && logs 0 Joined
       ;;
-    serve*) start_nodes "$@" ;;
+    serve*) serve=("$@") && start_nodes "$@" ;;
     accept-copy*)
       stop_nodes
       mv 0/vsr-kv original && cp -a original 0/vsr-kv && rm -r original

@@ -4,8 +4,7 @@
 //! does not take it for a backup.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io::{self, BufRead, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -25,6 +24,7 @@ use vsr_node::storage::{self, Files};
 use vsr_node::{Client, Level, Node};
 
 use crate::command::LEVEL;
+use crate::connection::Ends;
 use crate::failed::Failed;
 use crate::identity::Identity;
 use crate::passwords::{self, Passwords};
@@ -44,24 +44,28 @@ pub(crate) struct Source {
     pub(crate) access: Access,
 }
 
-/// The conditions for a backup. It has all data, so it is as protected as the port for clients.
+/// The conditions for a backup, which is an administrator's operation.
 #[derive(Clone, Debug)]
 pub(crate) struct Access {
-    /// If there are any, the request needs that of `admin`.
+    /// The passwords, if clients need any credentials. A backup then needs the password of `admin`.
     pub(crate) passwords: Option<Passwords>,
-    /// Whether the request must come from this machine, because HTTP has no encryption.
-    pub(crate) is_local: bool,
+    /// Whether the node uses TLS. HTTP has no encryption, so backups then stay on this machine.
+    pub(crate) uses_tls: bool,
 }
 
 impl Access {
+    /// Checks a request. `is_local` says whether the request comes from the node's machine.
     pub(crate) fn check(&self, password: &[u8], is_local: bool) -> Result<(), &'static str> {
-        if self.is_local && !is_local {
+        if self.uses_tls && !is_local {
             return Err("a node with TLS gives backups only to its own machine\n");
         }
-        if self.passwords.as_ref().is_some_and(|it| !it.is_admin(password)) {
-            return Err("a backup needs a password from --admin-password-file of the node\n");
+        match &self.passwords {
+            Some(passwords) if passwords.is_admin(password) => Ok(()),
+            Some(_) => Err("a backup needs a password from --admin-password-file of the node\n"),
+            None if is_local => Ok(()),
+            None => Err("a node without --admin-password-file gives backups only to its own \
+                machine. Run `vsr-kv backup` there, or give that option to both commands\n"),
         }
-        Ok(())
     }
 }
 
@@ -86,8 +90,7 @@ impl Source {
 }
 
 /// Reads a backup and its level.
-fn read(file: &File) -> io::Result<(Backup, u8)> {
-    let mut file = BufReader::new(file);
+fn read(mut file: impl BufRead) -> io::Result<(Backup, u8)> {
     let level = file.fill_buf()?.strip_prefix(MAGIC).and_then(|rest| rest.first().copied());
     file.consume(level.map_or(0, |_| MAGIC.len() + 1));
     match level.unwrap_or(1) {
@@ -96,51 +99,61 @@ fn read(file: &File) -> io::Result<(Backup, u8)> {
     }
 }
 
+/// Whether a file that begins with this text is a backup, of any level.
+fn is_backup(head: &str) -> bool {
+    [MAGIC, &Backup::MAGIC].iter().any(|magic| head.as_bytes().starts_with(magic))
+}
+
 /// Save the data of a running cluster
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Save {
     /// The --metrics address of any node, as HOST:PORT
     #[arg(long)]
     from: String,
-    /// The file to write
+    /// The file to write. An existing file is replaced only if it is a backup
     #[arg(long)]
     to: PathBuf,
     /// A file with the password of the user `admin`
     #[arg(long)]
     admin_password_file: Option<PathBuf>,
+    /// Allow a node on another machine. The password and the data cross the network unencrypted
+    #[arg(long)]
+    insecure: bool,
 }
 
 impl Save {
     /// Writes the file. It appears only when it is complete, and only its owner can read it.
     pub(crate) async fn run(self) -> Result<(), Failed> {
-        let draft = self.to.with_added_extension("part");
+        let with_path = |error| format!("{}: {error}", self.to.display());
+        let no_backup = |error| Failed::Other(format!("no backup of {}: {error}", self.from));
+        let checked = protosim_files::check_output(&self.to, "a backup", is_backup);
+        checked.map_err(with_path).map_err(Failed::Input)?;
         let passwords = self.admin_password_file.as_deref().map(passwords::read).transpose()?;
-        let password = passwords.iter().flatten().next();
-        let written = async {
-            self.fetch(password, &draft).await?;
-            let file = File::open(&draft)?;
-            let (backup, _) = read(&file)?;
-            file.sync_all()?;
-            fs::rename(&draft, &self.to)?;
-            let directory = self.to.parent().filter(|directory| !directory.as_os_str().is_empty());
-            File::open(directory.unwrap_or_else(|| Path::new(".")))?.sync_all()?;
-            Ok::<_, io::Error>(backup)
-        };
-        match written.await {
-            Ok(backup) => {
-                let (op, size) = (backup.last().op, backup.size());
-                say(&format!("saved the data after operation {op} in {size} bytes"));
-                Ok(())
-            }
-            Err(error) => {
-                let _missing = fs::remove_file(&draft);
-                Err(Failed::Other(format!("no backup of {}: {error}", self.from)))
-            }
+
+        let stream = TcpStream::connect(&self.from).await.map_err(no_backup)?;
+        if !self.insecure && !Ends::of(&stream).map_err(no_backup)?.is_local() {
+            return Err(Failed::Input(format!(
+                "{} is another machine, and a backup is not encrypted. Run this command on the \
+                 node's machine. If the node has no TLS, you can instead give it and this command \
+                 --admin-password-file, and add --insecure here",
+                self.from
+            )));
         }
+        let bytes =
+            self.fetch(stream, passwords.iter().flatten().next()).await.map_err(no_backup)?;
+        let (op, size) =
+            read(&*bytes).map(|(it, _)| (it.last().op, it.size())).map_err(no_backup)?;
+
+        write(&self.to, &bytes).map_err(with_path).map_err(Failed::Other)?;
+        // A pipe may be the standard output, which must contain only the backup.
+        if self.to.is_file() {
+            say(&format!("saved the data after operation {op} in {size} bytes"));
+        }
+        Ok(())
     }
 
-    async fn fetch(&self, password: Option<&String>, draft: &Path) -> io::Result<()> {
-        let stream = TokioIo::new(TcpStream::connect(&self.from).await?);
+    async fn fetch(&self, stream: TcpStream, password: Option<&String>) -> io::Result<Vec<u8>> {
+        let stream = TokioIo::new(stream);
         let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
         tokio::spawn(connection);
         let mut request = Request::get("/backup").header(HOST, &self.from);
@@ -154,14 +167,23 @@ impl Save {
             let text = timeout(TIMEOUT, body.collect()).await?.map_err(io::Error::other)?;
             return Err(io::Error::other(String::from_utf8_lossy(&text.to_bytes()).trim()));
         }
-        // A file that exists would keep its mode.
-        let _missing = fs::remove_file(draft);
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(draft)?;
+        let mut bytes = Vec::new();
         while let Some(frame) = timeout(TIMEOUT, body.frame()).await? {
-            file.write_all(&frame.map_err(io::Error::other)?.into_data().unwrap_or_default())?;
+            bytes.extend_from_slice(
+                &frame.map_err(io::Error::other)?.into_data().unwrap_or_default(),
+            );
         }
-        Ok(())
+        Ok(bytes)
     }
+}
+
+/// Writes a backup, and makes the name of its file durable too.
+fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    protosim_files::write_private(path, bytes)?;
+    if !path.is_file() {
+        return Ok(());
+    }
+    File::open(fs::canonicalize(path)?.with_file_name("."))?.sync_all()
 }
 
 /// Begin a new cluster with old data
@@ -195,7 +217,7 @@ impl Restore {
             (salvaged.last, level)
         } else {
             let file = File::open(&self.from).map_err(with_path)?;
-            let (backup, level) = read(&file).map_err(with_path)?;
+            let (backup, level) = read(BufReader::new(file)).map_err(with_path)?;
             backup.restore(&mut service);
             (*backup.last(), level)
         };
@@ -265,4 +287,18 @@ fn age(timestamp: u64) -> String {
 /// Prints a line. A closed output is no reason to fail.
 fn say(line: &str) {
     let _closed = writeln!(io::stdout(), "{line}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_a_password_only_the_own_machine_gets_a_backup() {
+        for uses_tls in [false, true] {
+            let access = Access { passwords: None, uses_tls };
+            assert_eq!(access.check(b"", true), Ok(()));
+            assert!(access.check(b"", false).unwrap_err().contains("only to its own machine"));
+        }
+    }
 }

@@ -11,6 +11,7 @@ use vsr_node::{Client, State};
 
 use crate::command::{put, take};
 use crate::memory_limit::MemoryLimit;
+use crate::store;
 
 /// The size after which a batch gets no more commands. Replicas keep many batches in memory.
 const BATCH_SIZE: usize = 32 << 10;
@@ -202,7 +203,7 @@ fn answer(groups: Vec<Group>, mut result: &[u8]) -> Vec<Group> {
         while count > 0
             && let Some(reply) = take(&mut result)
         {
-            replies.extend_from_slice(reply);
+            replies.extend_from_slice(store::for_client(reply));
             count -= 1;
             take(&mut bytes);
         }

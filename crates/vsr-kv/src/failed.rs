@@ -16,6 +16,10 @@ pub(crate) enum Failed {
 }
 
 impl Failed {
+    pub(crate) fn input(error: impl Display) -> Self {
+        Self::Input(error.to_string())
+    }
+
     pub(crate) fn other(error: impl Display) -> Self {
         Self::Other(error.to_string())
     }

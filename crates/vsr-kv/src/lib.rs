@@ -45,12 +45,12 @@ mod limits;
 mod local;
 mod memory_limit;
 mod passwords;
+mod protection;
 mod resp;
 mod serve;
 mod server;
 mod store;
 mod syntax;
-mod tls;
 mod usage;
 
 pub use cli::run;

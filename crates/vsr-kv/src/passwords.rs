@@ -1,6 +1,5 @@
 //! The two users, `default` and `admin`, and their rights.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -11,6 +10,8 @@ use crate::failed::Failed;
 /// The largest password. A client without one may send only small requests.
 const PASSWORD_SIZE_MAX: usize = 1024;
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 /// The files with passwords.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PasswordFiles {
@@ -18,7 +19,7 @@ pub(crate) struct PasswordFiles {
     #[arg(long)]
     password_file: Option<PathBuf>,
     /// A file with the passwords of the user `admin`, who may also change the cluster and take
-    /// backups. Without it, only clients on this machine may change the cluster
+    /// backups. Without it, only clients on this machine may do so
     #[arg(long)]
     admin_password_file: Option<PathBuf>,
 }
@@ -57,11 +58,30 @@ impl PasswordFiles {
 /// The passwords in a file. There is at least one.
 pub(crate) fn read(path: &Path) -> Result<Vec<String>, Failed> {
     let invalid = |text: String| Failed::Input(format!("{}: {text}", path.display()));
-    let text = fs::read_to_string(path).map_err(|error| invalid(error.to_string()))?;
-    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let passwords: Vec<_> = lines.map(str::to_owned).collect();
-    if passwords.is_empty() || passwords.iter().any(|it| it.len() > PASSWORD_SIZE_MAX) {
-        return Err(invalid(format!("expected passwords of 1 to {PASSWORD_SIZE_MAX} bytes")));
+    let text = protosim_files::read_text(path).map_err(|error| invalid(error.to_string()))?;
+    parse(&text).map_err(invalid)
+}
+
+/// One password for each line that is not blank, without the spaces around it.
+fn parse(text: &str) -> Result<Vec<String>, String> {
+    let mut passwords = Vec::new();
+    for (line, number) in text.lines().flat_map(|line| line.split('\r')).zip(1..) {
+        // A file that was appended to another one keeps its byte order mark.
+        let password = line.trim_matches(|it: char| it.is_whitespace() || it == BYTE_ORDER_MARK);
+        if password.contains(BYTE_ORDER_MARK) {
+            return Err(format!(
+                "line {number} has a byte order mark inside. Put each password on a line of its own"
+            ));
+        }
+        if password.len() > PASSWORD_SIZE_MAX {
+            return Err(format!("line {number} exceeds the limit of {PASSWORD_SIZE_MAX} bytes"));
+        }
+        if !password.is_empty() {
+            passwords.push(password.to_owned());
+        }
+    }
+    if passwords.is_empty() {
+        return Err("the file has no password. Write one password on each line".to_owned());
     }
     Ok(passwords)
 }
@@ -107,6 +127,42 @@ impl Passwords {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read_bytes(bytes: &[u8]) -> Result<Vec<String>, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        read(file.path()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_way_a_file_is_saved_does_not_change_its_passwords() {
+        for ending in ["\n", "\r\n", "\r", " \t\n\n", "\r\n\u{feff}"] {
+            let text = format!("Old one{ending}néw{ending}");
+            let marked = format!("\u{feff}{text}");
+            for bytes in [
+                marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+                marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+                marked.into_bytes(),
+                text.into_bytes(),
+            ] {
+                assert_eq!(read_bytes(&bytes).unwrap(), ["Old one", "néw"], "{bytes:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn unclear_files_are_refused_with_the_cause() {
+        for (bytes, cause) in [
+            (&b"old\nn\xe9w\n"[..], "line 2 is not UTF-8 text"),
+            (b"o\0l\0d\0", "line 1 is not UTF-8 text"),
+            ("old\u{feff}new".as_bytes(), "line 1 has a byte order mark"),
+            ("\u{feff}\r\n".as_bytes(), "has no password"),
+            (&[b'x'; PASSWORD_SIZE_MAX + 1], "line 1 exceeds the limit of 1024 bytes"),
+        ] {
+            let error = read_bytes(bytes).unwrap_err();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
 
     #[test]
     fn only_a_local_client_is_admin_without_the_password() {

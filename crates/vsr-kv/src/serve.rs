@@ -14,7 +14,7 @@ use vsr_node::storage::{self, Files, IsCopy};
 use vsr_node::transport::{Tcp, TcpClient, TcpOptions};
 use vsr_node::{Client, Node, State};
 
-use crate::backup::{Access, Source};
+use crate::backup::Source;
 use crate::batch::Batcher;
 use crate::command::LEVEL;
 use crate::connection::{Meters, Sentinel, Shared};
@@ -24,10 +24,9 @@ use crate::http::Pages;
 use crate::identity::Identity;
 use crate::limits::{Limits, SESSIONS};
 use crate::memory_limit::MemoryLimit;
-use crate::passwords::PasswordFiles;
+use crate::protection::ProtectionOptions;
 use crate::server::{Listeners, Server};
 use crate::store::Store;
-use crate::tls::{Tls, TlsFiles};
 use crate::usage::Usage;
 
 /// What to do if the files of a node are a copy.
@@ -56,9 +55,7 @@ pub(crate) struct Serve {
     #[command(flatten)]
     sentinel: Sentinel,
     #[command(flatten)]
-    passwords: PasswordFiles,
-    #[command(flatten)]
-    tls: TlsFiles,
+    protection: ProtectionOptions,
     /// Assume that the directory may be an old copy, such as a snapshot of a virtual machine. The
     /// node votes only after a majority of the cluster, not counting itself, has accepted it again
     #[arg(long)]
@@ -135,12 +132,11 @@ impl Serve {
         let (mut configuration, me) = self.identity.configuration()?;
         configuration.clients_max = self.limits.sessions(configuration.replica_count)?;
         configuration.distrusts_disk = self.distrust_disk;
-        configuration.validate().map_err(|error| Failed::Input(error.to_string()))?;
+        configuration.validate().map_err(Failed::input)?;
         self.sentinel.check(configuration.replica_count)?;
-        let (passwords, tls) = (self.passwords.read()?, self.tls.read(&self.identity)?);
-        if !passwords.is_empty() && tls.is_none() {
-            tracing::warn!("without --tls-cert, the port for nodes needs no password");
-        }
+        let sentinel_listen = self.sentinel.sentinel_listen.as_deref();
+        let listeners: Vec<_> = [self.listen.as_str()].into_iter().chain(sentinel_listen).collect();
+        let protection = self.protection.read(&self.identity, &listeners)?;
         let files = open(&self.identity.directory, &configuration)?;
         let level = files.level(LEVEL).map_err(Failed::other)?;
         warn_if_readable(&self.identity.directory);
@@ -149,15 +145,14 @@ impl Serve {
             Some(address) => Some(Pages::bind(address).await?),
             None => None,
         };
+        protection.record_expiries();
         let memory_limit = MemoryLimit::start(&self.limits, files.room().map_err(Failed::other)?);
         let ((monitor, health), usage) = (Health::new(), Arc::<Usage>::default());
-        let listeners =
-            Listeners::bind(&self.listen, self.sentinel.sentinel_listen.as_deref()).await?;
+        let listeners = Listeners::bind(&self.listen, sentinel_listen).await?;
         let nodes = &self.identity.nodes;
-        let (tls, handshake) = tls.map(Tls::start).unzip();
-        let options = TcpOptions { level: level.clone(), handshake };
-        let tcp = Tcp::bind(configuration, me, nodes).await.map_err(Failed::other)?;
-        let tcp = tcp.with_options(options.clone());
+        let options = TcpOptions { level: level.clone(), security: protection.nodes };
+        let tcp = Tcp::bind_with(configuration, me, nodes, options.clone()).await;
+        let tcp = tcp.map_err(Failed::other)?;
         let (store, observer) = (Store::default(), Arc::clone(&usage).observer());
         let node = Node::start_observed(configuration, me, store, files, tcp, observer)
             .map_err(Failed::other)?;
@@ -166,19 +161,15 @@ impl Serve {
             tokio::spawn(accept_when_joined(node.watch(), self.identity.directory.clone()));
         }
 
-        let network = || {
-            let network = TcpClient::new(configuration, nodes).map_err(Failed::other)?;
-            Ok(network.with_options(options.clone()))
-        };
+        let network =
+            || TcpClient::new_with(configuration, nodes, options.clone()).map_err(Failed::other);
         let client = Client::of_node(&node, configuration, SESSIONS.into(), network()?);
         let batcher =
             Batcher::start(&client, usize::from(SESSIONS / 2), &memory_limit, node.watch());
         tokio::spawn(monitor.run(batcher.clone()));
         if let Some(pages) = pages {
-            let is_open = passwords.is_empty() && self.tls.tls_client_ca.is_none();
-            let passwords = (!is_open).then(|| passwords.clone());
-            let access = Access { passwords, is_local: tls.is_some() };
-            tokio::spawn(pages.serve(health.clone(), Source::new(&node, &client, &level, access)));
+            let source = Source::new(&node, &client, &level, protection.backups);
+            tokio::spawn(pages.serve(health.clone(), source));
         }
         let shared = Shared {
             batcher,
@@ -190,13 +181,13 @@ impl Serve {
             level,
             nodes: network()?,
             me,
-            passwords,
+            passwords: protection.passwords,
             sentinel: self.sentinel.clone(),
             command_size_max: configuration.body_size_max as usize - 64,
             meters: Meters::new(),
         };
         tracing::info!(%me, clients = self.listen, level = shared.level.get(), "started");
-        self.serve(node, Server::new(shared, tls, &self.limits), listeners).await?;
+        self.serve(node, Server::new(shared, protection.clients, &self.limits), listeners).await?;
         tracing::info!(%me, "stopped");
         Ok(())
     }

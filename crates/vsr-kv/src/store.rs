@@ -41,6 +41,18 @@ const UNKNOWN: &str = "ERR unknown to this version of vsr-kv";
 const FULL: &str = "OOM command not allowed: the state has reached its limit, maxmemory in INFO";
 const TOO_LARGE: &str = "ERR the values are too large for one reply";
 
+/// The reply of the store to one command, as a client gets it.
+///
+/// Checkpoints contain replies, so the store itself cannot reword an error.
+pub(crate) fn for_client(reply: &[u8]) -> &[u8] {
+    let error = reply.strip_prefix(b"-").map(<[u8]>::trim_ascii_end);
+    if error != Some(TOO_LARGE.as_bytes()) {
+        return reply;
+    }
+    b"-ERR the values are too large for one reply: a command or a transaction can return at most \
+      64 KiB. Ask for fewer keys at a time\r\n"
+}
+
 /// The state of the server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Store {

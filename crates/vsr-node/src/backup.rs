@@ -21,8 +21,6 @@ use crate::inbox::{Arrival, send};
 use crate::state::{Ended, State};
 use crate::storage::Storage;
 
-const MAGIC: [u8; 8] = *b"vsrstate";
-
 /// The size of the magic, the size of the index, and its checksum.
 const HEAD_SIZE: usize = 32;
 
@@ -56,9 +54,12 @@ impl Backups {
 }
 
 impl Backup {
+    /// The first bytes of every backup.
+    pub const MAGIC: [u8; 8] = *b"vsrstate";
+
     fn new(checkpoint: Checkpoint) -> Self {
         let mut head = [0; HEAD_SIZE];
-        head[..8].copy_from_slice(&MAGIC);
+        head[..8].copy_from_slice(&Self::MAGIC);
         head[8..16].copy_from_slice(&(checkpoint.index().len() as u64).to_le_bytes());
         head[16..].copy_from_slice(&checkpoint.checksum().get().to_le_bytes());
         Self { head, checkpoint }
@@ -87,7 +88,7 @@ impl Backup {
         from.read_exact(&mut head)?;
         let (magic, rest) = head.split_at(8);
         let (size, checksum) = rest.split_at(8);
-        if magic != MAGIC {
+        if magic != Self::MAGIC {
             return Err(invalid("this is not a backup"));
         }
         let size = u64::from_le_bytes(size.try_into().expect("8 bytes"));

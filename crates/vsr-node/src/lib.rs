@@ -3,7 +3,7 @@
 //! This program runs the first of three nodes of a replicated sum, and adds a number to it:
 //!
 //! ```no_run
-//! use vsr_node::{Node, Service, Start, typed::TypedClient};
+//! use vsr_node::{Node, Security, Service, Start, Tls, TlsFiles, typed::TypedClient};
 //!
 //! #[derive(Default, serde::Serialize, serde::Deserialize)]
 //! struct Sum(u64);
@@ -21,13 +21,22 @@
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let addresses = ["10.0.0.1:7100", "10.0.0.2:7100", "10.0.0.3:7100"];
+//!     let security = Security::Tls(Tls::read(&TlsFiles {
+//!         certificate: "tls/10.0.0.1.pem".into(),
+//!         key: "tls/10.0.0.1.key".into(),
+//!         node_ca: "tls/ca.pem".into(),
+//!         client_ca: None,
+//!     })?);
 //!     // Each later start needs `Start::Restart`.
-//!     let node = Node::open("data", Start::NewCluster, 0, &addresses, Sum::default()).await?;
-//!     let client = TypedClient::<Sum>::connect(&addresses)?;
+//!     let (start, sum) = (Start::NewCluster, Sum::default());
+//!     let node = Node::open_with("data", start, 0, &addresses, sum, security.clone()).await?;
+//!     let client = TypedClient::<Sum>::connect_with(&addresses, security)?;
 //!     println!("the sum is {}", client.call(5).await?);
 //!     Err(node.ended().await.into())
 //! }
 //! ```
+//!
+//! A cluster on loopback addresses needs no [`Security`]: use [`Node::open`] there.
 //!
 //! With the feature `cli`, the function `main` is a ready-made program of this kind. For tests, a
 //! [`LocalCluster`] runs all nodes in memory.
@@ -140,6 +149,7 @@ pub use local_cluster::LocalCluster;
 pub use node::{Membership, Node, StartError};
 pub use open::Start;
 pub use state::{Ended, State};
+pub use transport::{Security, Tls, TlsFiles};
 pub use vsr_core;
 pub use vsr_core::service::Service;
 

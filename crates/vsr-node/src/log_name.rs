@@ -11,11 +11,15 @@ use std::path::{Path, PathBuf};
 pub(crate) fn level(directory: &Path) -> io::Result<u8> {
     let mut level = 1;
     for entry in fs::read_dir(directory)? {
-        let name = entry?.file_name();
-        let found = name.to_str().and_then(|name| name.strip_prefix("log.")?.parse().ok());
-        level = level.max(found.unwrap_or(1));
+        level = level.max(entry?.file_name().to_str().and_then(level_of).unwrap_or(1));
     }
     Ok(level)
+}
+
+/// The level in the name of a log of level 2 or higher.
+pub(crate) fn level_of(name: &str) -> Option<u8> {
+    let level = name.strip_prefix("log.")?.parse().ok()?;
+    (level > 1 && name == format!("log.{level}")).then_some(level)
 }
 
 pub(crate) fn path(directory: &Path, level: u8) -> PathBuf {

@@ -9,7 +9,7 @@ use vsr_core::state_machine::StateMachine;
 
 use crate::node::{Node, StartError};
 use crate::storage::{self, Files};
-use crate::transport::Tcp;
+use crate::transport::{Security, Tcp, TcpOptions};
 
 /// Whether [`Node::open`] creates the files of a node, and for what purpose.
 ///
@@ -18,7 +18,7 @@ use crate::transport::Tcp;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
     /// Creates the files for the first start of a new cluster. Fails if a node has already run in
-    /// the directory.
+    /// the directory, or if the directory has other files.
     NewCluster,
     /// Continues from the existing files, after a stop or a crash. Fails if there are none.
     Restart,
@@ -34,13 +34,16 @@ impl Node {
     /// `index` starts at 0. `service` is the state of a new cluster, which must be equal on all
     /// replicas and at every start. The node needs a tokio runtime for as long as it runs.
     ///
-    /// The limits and timeouts are those of [`Configuration::of`]. To change them, or to secure the
-    /// connections, put the parts together with [`Node::start`].
+    /// All addresses must be on loopback. For several machines, use [`Node::open_with`].
+    ///
+    /// The limits and timeouts are those of [`Configuration::of`]. To change them, put the parts
+    /// together with [`Node::start`].
     ///
     /// # Errors
     ///
     /// When the directory does not fit `start`, is a copy, or is used by another process. Also when
-    /// `index` or the number of addresses is out of range, or the node's port is in use.
+    /// `index` or the number of addresses is out of range, an address is not on loopback, or the
+    /// node's port is in use.
     pub async fn open(
         directory: impl AsRef<Path>,
         start: Start,
@@ -48,12 +51,29 @@ impl Node {
         addresses: &[impl AsRef<str>],
         service: impl StateMachine + Send + 'static,
     ) -> Result<Self, StartError> {
+        Self::open_with(directory, start, index, addresses, service, Security::Loopback).await
+    }
+
+    /// As [`Node::open`], with this protection of the connections.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Node::open`], and when the certificate is not valid for this node.
+    pub async fn open_with(
+        directory: impl AsRef<Path>,
+        start: Start,
+        index: u8,
+        addresses: &[impl AsRef<str>],
+        service: impl StateMachine + Send + 'static,
+        security: Security,
+    ) -> Result<Self, StartError> {
         let directory = directory.as_ref();
+        let options = TcpOptions { security, ..TcpOptions::default() };
         let (configuration, addresses) = cluster_at(addresses)?;
         let me = configuration.replicas().nth(index.into());
         let me = me.ok_or(StartError::NoSuchReplica(index, configuration.replica_count))?;
         // A wrong address must not leave new files behind, so the port comes first.
-        let tcp = Tcp::bind(configuration, me, &addresses).await?;
+        let tcp = Tcp::bind_with(configuration, me, &addresses, options).await?;
         let files = open_files(directory, start, &configuration, me)?;
         Self::start(configuration, me, service, files, tcp)
     }

@@ -4,6 +4,7 @@ mod device;
 mod files;
 mod identity;
 mod memory;
+mod ownership;
 mod room;
 
 use std::io;

@@ -1,7 +1,9 @@
 //! The network between replicas: TCP, or channels inside a process.
 
 mod local;
+mod security;
 mod tcp;
+mod tls;
 
 use std::io;
 
@@ -10,7 +12,9 @@ use vsr_core::number::ReplicaIndex;
 
 pub use crate::inbox::{Greeted, Inbox, ReplyPath};
 pub use local::{Local, LocalClient, LocalNode};
-pub use tcp::{Handshake, Secured, Stream, Tcp, TcpClient, TcpOptions};
+pub use security::{Security, is_loopback};
+pub use tcp::{Tcp, TcpClient, TcpOptions};
+pub use tls::{Expiry, Tls, TlsFiles};
 
 /// Carries messages between replicas. It may lose, delay, duplicate and reorder them.
 pub trait Transport: Send + 'static {

@@ -7,7 +7,7 @@ use vsr_core::service::{self, ReplyError, Service};
 use crate::client::{CallError, Client};
 use crate::node::StartError;
 use crate::open::cluster_at;
-use crate::transport::TcpClient;
+use crate::transport::{Security, TcpClient, TcpOptions};
 
 /// A [`Client`] of a [`Service`]. Clones share its sessions.
 #[derive(Debug)]
@@ -38,10 +38,25 @@ impl<S: Service> TypedClient<S> {
     ///
     /// # Errors
     ///
-    /// When no cluster can have this number of addresses.
+    /// When no cluster can have this number of addresses, or an address is not on loopback.
     pub fn connect(addresses: &[impl AsRef<str>]) -> Result<Self, StartError> {
+        Self::connect_with(addresses, Security::Loopback)
+    }
+
+    /// As [`TypedClient::connect`], for nodes that were started with
+    /// [`Node::open_with`](crate::Node::open_with).
+    ///
+    /// # Errors
+    ///
+    /// When no cluster can have this number of addresses, or `security` does not allow them.
+    pub fn connect_with(
+        addresses: &[impl AsRef<str>],
+        security: Security,
+    ) -> Result<Self, StartError> {
         let (configuration, addresses) = cluster_at(addresses)?;
-        Ok(Self::new(Client::new(configuration, 1, TcpClient::new(configuration, &addresses)?)))
+        let options = TcpOptions { security, ..TcpOptions::default() };
+        let network = TcpClient::new_with(configuration, &addresses, options)?;
+        Ok(Self::new(Client::new(configuration, 1, network)))
     }
 
     /// Wraps a client of a cluster whose nodes run the service `S`.

@@ -20,6 +20,8 @@ use tokio::process::{Child, ChildStderr, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{JoinHandle, JoinSet};
 
+use crate::machine::THIS_RELEASE;
+
 /// The file with the [`State`].
 const STATE: &str = "agent.json";
 
@@ -40,6 +42,16 @@ impl Unit {
         let [program, directory, nodes] = [program, "disk-0", nodes].map(str::to_owned);
         Self { program, directory, nodes, distrusts_disk: false, may_end_with: None }
     }
+}
+
+/// Whether a build of `vsr-kv` runs without TLS only with `--insecure`. Version 0.2.0 does not know
+/// that option.
+fn needs_insecure(program: &str) -> io::Result<bool> {
+    if program == THIS_RELEASE {
+        return Ok(true);
+    }
+    let help = std::process::Command::new(program).args(["serve", "--help"]).output()?;
+    Ok(String::from_utf8_lossy(&help.stdout).contains("--insecure"))
 }
 
 /// One line of JSON on a connection of its own.
@@ -159,6 +171,7 @@ impl Agent<'_> {
         let mut command = Command::new(&unit.program);
         command.args(["serve", "--directory", &unit.directory, "--nodes", &unit.nodes]);
         command.args(self.options);
+        command.args(needs_insecure(&unit.program)?.then_some("--insecure"));
         command.args(unit.distrusts_disk.then_some("--distrust-disk"));
         let mut child = command.stderr(Stdio::piped()).spawn()?;
         let error = tokio::spawn(pass_on(child.stderr.take().expect("it is piped")));

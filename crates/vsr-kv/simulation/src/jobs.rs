@@ -97,7 +97,7 @@ impl Operator {
             self.restart_with(a, THIS_RELEASE);
         }
         self.restart_with(c, THIS_RELEASE);
-        self.back_up(a, b);
+        self.back_up(a);
         self.machines[b].run(UPGRADE);
         for node in nodes {
             eventually("all nodes adopt the new level", || {
@@ -253,7 +253,7 @@ impl Operator {
             _ => (None, &nodes[..], &nodes[..1]),
         };
         mistake.into_iter().for_each(note);
-        restored.iter().for_each(|node| self.back_up(*node, c));
+        restored.iter().for_each(|node| self.back_up(*node));
         stopped.iter().for_each(|node| self.stop(*node));
         for node in restored {
             self.machines[*node].create("restore --from backup");
@@ -305,10 +305,11 @@ impl Operator {
         self.restart(node);
     }
 
-    /// Saves a backup from the node `source` on a machine.
-    fn back_up(&mut self, machine: usize, source: usize) {
-        let from = format!("{}:{METRICS_PORT}", self.machines[source].host);
-        self.machines[machine].run(&format!("{THIS_RELEASE} backup --from {from} --to backup"));
+    /// Saves a backup on the machine of a node.
+    fn back_up(&mut self, node: usize) {
+        let machine = &mut self.machines[node];
+        let from = format!("{}:{METRICS_PORT}", machine.host);
+        machine.run(&format!("{THIS_RELEASE} backup --from {from} --to backup"));
     }
 
     fn require_key(&self, node: usize, key: &str, promise: &str) {

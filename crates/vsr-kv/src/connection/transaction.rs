@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::Connection;
 use crate::command::{Command, Condition, Set, put};
 use crate::resp::{self, Reply, integer};
+use crate::store;
 use crate::syntax::wrong_number;
 
 /// The largest number of commands in a transaction, and of watched keys.
@@ -125,7 +126,7 @@ impl Connection<'_> {
         // The commands of an `MSET` all reply `OK`, and the client gets the first.
         let mut next = 0;
         for count in counts {
-            self.append(replies[next]);
+            self.append(store::for_client(replies[next]));
             next += count;
         }
     }

@@ -6,7 +6,6 @@
 
 mod greeting;
 mod link;
-mod options;
 mod stream;
 
 use std::io;
@@ -24,14 +23,25 @@ use vsr_core::message::{ClientMessage, Message, Request};
 use vsr_core::number::{ClusterId, ReplicaIndex};
 use vsr_core::wire::{self, Frame};
 
-use super::{Inbox, ReplyPath, Transport};
+use super::security::{Caller, Stream};
+use super::{Inbox, ReplyPath, Security, Tls, Transport};
+use crate::Level;
 use crate::client::{ClientTransport, Replies};
 use greeting::{GREETING_SIZE, Greeting, Refusal, TLS_HANDSHAKE, answer};
-pub use options::{Handshake, Secured, Stream, TcpOptions};
 use stream::{Outbox, frame_size_max, outbox};
 
 /// The time that a caller has for its greeting.
 const GREETING_TIME: Duration = Duration::from_secs(5);
+
+/// The options of [`Tcp`] and [`TcpClient`]. By default, the level is 1, and all addresses must be
+/// on loopback.
+#[derive(Clone, Debug, Default)]
+pub struct TcpOptions {
+    /// The level of this process.
+    pub level: Level,
+    /// The protection of all connections.
+    pub security: Security,
+}
 
 /// The connections of a replica. Its methods need a tokio runtime.
 #[derive(Debug)]
@@ -68,14 +78,33 @@ impl Tcp {
     ///
     /// # Errors
     ///
-    /// When the number of addresses is wrong, or the port is in use.
+    /// When the number of addresses is wrong, one is not on loopback, or the port is in use.
     pub async fn bind(
         configuration: Configuration,
         me: ReplicaIndex,
         addresses: &[String],
     ) -> io::Result<Self> {
+        Self::bind_with(configuration, me, addresses, TcpOptions::default()).await
+    }
+
+    /// As [`Tcp::bind`], with the level and the security of all connections.
+    ///
+    /// # Errors
+    ///
+    /// When the number of addresses is wrong, the [`Security`] does not allow them, the certificate
+    /// is not valid for this replica, or the port is in use.
+    pub async fn bind_with(
+        configuration: Configuration,
+        me: ReplicaIndex,
+        addresses: &[String],
+        options: TcpOptions,
+    ) -> io::Result<Self> {
         check_count(&configuration, addresses)?;
+        options.security.check(addresses)?;
         let address = addresses.get(me.index()).ok_or(io::ErrorKind::InvalidInput)?;
+        if let Some(tls) = options.security.tls() {
+            tls.check_node(address)?;
+        }
         let listener = TcpListener::bind(address).await.map_err(|error| {
             io::Error::new(error.kind(), format!("{me} cannot listen at {address}: {error}"))
         })?;
@@ -83,19 +112,12 @@ impl Tcp {
             configuration,
             me,
             addresses: addresses.to_vec(),
-            options: TcpOptions::default(),
+            options,
             listener: Some(listener),
             peers: Vec::new(),
             tasks: JoinSet::new(),
             runtime: None,
         })
-    }
-
-    /// Sets the level and the security of all connections.
-    #[must_use]
-    pub fn with_options(mut self, options: TcpOptions) -> Self {
-        self.options = options;
-        self
     }
 }
 
@@ -124,9 +146,17 @@ impl Transport for Tcp {
             }
         }
         let listener = self.listener.take().ok_or(io::ErrorKind::NotConnected)?;
-        let options = self.options.clone();
-        let host = Host { configuration: self.configuration, me: self.me, inbox, options };
+        let host = Host {
+            configuration: self.configuration,
+            me: self.me,
+            addresses: self.addresses.as_slice().into(),
+            inbox,
+            options: self.options.clone(),
+        };
         self.tasks.spawn(host.accept(listener));
+        for expiry in self.options.security.tls().into_iter().flat_map(Tls::expiries) {
+            self.tasks.spawn(expiry.clone().watch());
+        }
         Ok(())
     }
 
@@ -144,22 +174,29 @@ impl TcpClient {
     ///
     /// # Errors
     ///
-    /// When the number of addresses is wrong.
+    /// When the number of addresses is wrong, or one is not on loopback.
     pub fn new(configuration: Configuration, addresses: &[String]) -> io::Result<Self> {
+        Self::new_with(configuration, addresses, TcpOptions::default())
+    }
+
+    /// As [`TcpClient::new`], with the level and the security of all connections.
+    ///
+    /// # Errors
+    ///
+    /// When the number of addresses is wrong, or the [`Security`] does not allow them.
+    pub fn new_with(
+        configuration: Configuration,
+        addresses: &[String],
+        options: TcpOptions,
+    ) -> io::Result<Self> {
         check_count(&configuration, addresses)?;
-        let (addresses, options) = (addresses.to_vec(), TcpOptions::default());
+        options.security.check(addresses)?;
+        let addresses = addresses.to_vec();
         Ok(Self { configuration, addresses, options, peers: Vec::new(), tasks: JoinSet::new() })
     }
 
-    /// Sets the level and the security of all connections.
-    #[must_use]
-    pub fn with_options(mut self, options: TcpOptions) -> Self {
-        self.options = options;
-        self
-    }
-
     /// Whether `replica` responds within a second, and its program knows this
-    /// [`Level`](crate::Level). The question changes nothing.
+    /// [`Level`]. The question changes nothing.
     pub async fn knows_level(&self, replica: ReplicaIndex, level: u8) -> bool {
         let Some(address) = self.addresses.get(replica.index()) else { return false };
         let greeting = Greeting::new(&self.configuration, None, replica, level.max(1));
@@ -216,6 +253,7 @@ fn check_count(configuration: &Configuration, addresses: &[String]) -> io::Resul
 struct Host {
     configuration: Configuration,
     me: ReplicaIndex,
+    addresses: Arc<[String]>,
     inbox: Inbox,
     options: TcpOptions,
 }
@@ -250,19 +288,15 @@ impl Host {
             // A health check connects and sends nothing.
             return Ok(());
         }
-        let mut stream = match &self.options.handshake {
-            Some(handshake) => timeout(GREETING_TIME, handshake.accept(stream)).await??,
-            None if bytes[0] == TLS_HANDSHAKE => {
-                let text = "the caller uses TLS, and this process runs without TLS";
-                return Err(io::Error::new(io::ErrorKind::InvalidData, text));
-            }
-            None => Box::new(stream),
-        };
+        let (mut stream, caller) = timeout(GREETING_TIME, self.secure(stream, bytes[0])).await??;
         timeout(GREETING_TIME, stream.read_exact(&mut bytes)).await??;
         let greeting = Greeting::decode(&bytes)
             .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "an unknown protocol"))?;
         let ours = self.inbox.cluster();
-        let refusal = self.admit(&greeting, ours)?;
+        let refusal = match caller {
+            Caller::Client if !greeting.is_of_client() => Some(Refusal::NotANode),
+            Caller::Client | Caller::Node => self.admit(&greeting, ours)?,
+        };
         stream.write_all(&answer(refusal, ours)).await?;
         stream.flush().await?;
         if refusal == Some(Refusal::NotUpgraded) && greeting.from.is_none() {
@@ -305,6 +339,18 @@ impl Host {
         tokio::select! {
             read = reading => read,
             written = outgoing.write(writer, || true) => written,
+        }
+    }
+
+    /// Performs the TLS handshake, if this replica uses TLS. `first` is the caller's first byte.
+    async fn secure(&self, stream: TcpStream, first: u8) -> io::Result<(Box<dyn Stream>, Caller)> {
+        match self.options.security.tls() {
+            Some(tls) => tls.accept(&self.addresses, stream).await,
+            None if first == TLS_HANDSHAKE => {
+                let text = "the caller uses TLS, and this process runs without TLS";
+                Err(io::Error::new(io::ErrorKind::InvalidData, text))
+            }
+            None => Ok((Box::new(stream), Caller::Node)),
         }
     }
 

@@ -2,4 +2,5 @@
 
 mod cluster;
 mod open;
+mod security;
 mod typed;

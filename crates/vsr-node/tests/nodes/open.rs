@@ -11,7 +11,7 @@ use vsr_node::{Node, Service, Start, StartError};
 type Tested = Result<(), Box<dyn Error>>;
 
 #[derive(Serialize, Deserialize)]
-struct Sum(u64);
+pub(crate) struct Sum(pub(crate) u64);
 
 impl Service for Sum {
     type Operation = u64;
@@ -23,7 +23,7 @@ impl Service for Sum {
     }
 }
 
-fn addresses(ports: &Ports, count: usize) -> Vec<String> {
+pub(crate) fn addresses(ports: &Ports, count: usize) -> Vec<String> {
     ports.numbers().take(count).map(|port| format!("127.0.0.1:{port}")).collect()
 }
 

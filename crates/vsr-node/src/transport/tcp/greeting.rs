@@ -47,6 +47,8 @@ pub(super) enum Refusal {
     /// The called replica knows the level of the caller, but has a lower one.
     NotUpgraded,
     UnknownLevel,
+    /// The caller acts as a replica, but has the certificate of a client.
+    NotANode,
     Unknown,
 }
 
@@ -64,6 +66,11 @@ impl Greeting {
             from: from.map(|(replica, _)| replica),
             to: to.get(),
         }
+    }
+
+    /// Whether the caller claims neither to be a replica nor to belong to a cluster.
+    pub(super) const fn is_of_client(&self) -> bool {
+        self.from.is_none() && self.cluster.is_none()
     }
 
     pub(super) fn encode(&self) -> [u8; GREETING_SIZE] {
@@ -163,6 +170,7 @@ impl Refusal {
             Self::OldCaller => 6,
             Self::NotUpgraded => 7,
             Self::UnknownLevel => 8,
+            Self::NotANode => 9,
             Self::Unknown => 255,
         }
     }
@@ -177,6 +185,7 @@ impl Refusal {
             6 => Self::OldCaller,
             7 => Self::NotUpgraded,
             8 => Self::UnknownLevel,
+            9 => Self::NotANode,
             _ => Self::Unknown,
         }
     }
@@ -193,6 +202,7 @@ impl fmt::Display for Refusal {
             Self::OldCaller => "the cluster was upgraded, and the caller has a lower level",
             Self::NotUpgraded => "the caller has a higher level than the called replica",
             Self::UnknownLevel => "the called replica needs a newer version of the program",
+            Self::NotANode => "the caller has the certificate of a client, not of a node",
             Self::Unknown => "there is no known reason",
         })
     }
@@ -246,7 +256,7 @@ mod tests {
     #[test]
     fn answers_survive_the_wire() {
         let cluster = ClusterId::new(u64::MAX - 2);
-        for refusal in (0..9).map(|code| (code > 0).then(|| Refusal::of(code))) {
+        for refusal in (0..10).map(|code| (code > 0).then(|| Refusal::of(code))) {
             assert_eq!(decode_answer(answer(refusal, cluster)), (refusal, cluster));
         }
     }

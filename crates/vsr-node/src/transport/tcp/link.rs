@@ -10,10 +10,11 @@ use vsr_core::configuration::Configuration;
 use vsr_core::number::{ClusterId, ReplicaIndex};
 use vsr_core::wire::Frame;
 
+use super::TcpOptions;
 use super::greeting::{ANSWER_SIZE, Greeting, Refusal, TLS_ALERT, decode_answer};
-use super::options::{Stream, TcpOptions};
 use super::stream::{self, Outgoing};
 use crate::inbox::{Greeted, Inbox};
+use crate::transport::security::Stream;
 
 /// The time for connecting and greeting.
 const CONNECT_TIME: Duration = Duration::from_secs(1);
@@ -143,8 +144,8 @@ pub(super) async fn greet(
     let greeted = async {
         let stream = TcpStream::connect(address).await?;
         stream::tune(&stream)?;
-        let mut stream = match &options.handshake {
-            Some(handshake) => handshake.connect(address, stream).await?,
+        let mut stream = match options.security.tls() {
+            Some(tls) => tls.connect(address, stream).await?,
             None => Box::new(stream),
         };
         stream.write_all(&greeting.encode()).await?;

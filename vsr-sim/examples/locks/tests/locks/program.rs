@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use test_ports::Ports;
 
 /// A node, which gets `SIGKILL` when this value is dropped.
-struct Running(Child);
+pub(crate) struct Running(pub(crate) Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
@@ -18,24 +18,29 @@ impl Drop for Running {
     }
 }
 
-struct Cluster {
+pub(crate) struct Cluster {
+    program: &'static str,
     ports: Ports,
-    data: TempDir,
+    pub(crate) data: TempDir,
 }
 
 impl Cluster {
     fn new() -> io::Result<Self> {
-        Ok(Self { ports: Ports::reserve()?, data: tempfile::tempdir()? })
+        Self::of(env!("CARGO_BIN_EXE_locks"))
     }
 
-    fn directory(&self, index: u8) -> PathBuf {
-        self.data.path().join(index.to_string())
+    pub(crate) fn of(program: &'static str) -> io::Result<Self> {
+        Ok(Self { program, ports: Ports::reserve()?, data: tempfile::tempdir()? })
     }
 
-    fn command(&self, name: &str) -> Command {
+    pub(crate) fn directory(&self, index: u8) -> PathBuf {
+        self.data.path().join(format!("r{index}"))
+    }
+
+    pub(crate) fn command(&self, name: &str) -> Command {
         let ports = self.ports.numbers().take(3);
         let nodes: Vec<_> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_locks"));
+        let mut command = Command::new(self.program);
         command.args([name, "--nodes", &nodes.join(",")]);
         command
     }
@@ -46,11 +51,11 @@ impl Cluster {
         command
     }
 
-    fn serve(&self, index: u8, options: &[&str]) -> Running {
+    pub(crate) fn serve(&self, index: u8, options: &[&str]) -> Running {
         Running(self.serve_command(index).args(options).spawn().expect("cargo built the program"))
     }
 
-    fn call(&self, operation: &str) -> String {
+    pub(crate) fn call(&self, operation: &str) -> String {
         let output = self.command("call").arg(operation).output().expect("cargo built the program");
         assert!(output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
@@ -76,6 +81,35 @@ fn locks_survive_kills_and_a_lost_disk() -> io::Result<()> {
     assert!(String::from_utf8_lossy(&stderr).contains("or --replace if the disk was lost"));
     assert!(!cluster.directory(0).exists());
     assert_eq!(cluster.call(r#"{"Free": [1, 7]}"#), "true");
+    Ok(())
+}
+
+#[test]
+fn nodes_and_a_client_talk_with_tls() -> io::Result<()> {
+    let cluster = Cluster::new()?;
+    let path = |name: &str| cluster.data.path().join(name).display().to_string();
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../crates/vsr-kv/deploy/certificates");
+    for (authority, host) in [("nodes", "127.0.0.1"), ("clients", "app")] {
+        assert!(Command::new(script).args([&path(authority), host]).status()?.success());
+    }
+    let tls = |name: &str| {
+        [
+            format!("--tls-cert={}.pem", path(name)),
+            format!("--tls-key={}.key", path(name)),
+            format!("--tls-node-ca={}", path("nodes/ca.pem")),
+        ]
+    };
+
+    let mut nodes = Vec::new();
+    for index in 0..3 {
+        let mut serve = cluster.serve_command(index);
+        serve.args(tls("nodes/127.0.0.1")).args(["--tls-client-ca", &path("clients/ca.pem")]);
+        nodes.push(Running(serve.arg("--new-cluster").spawn()?));
+    }
+
+    let mut call = cluster.command("call");
+    let output = call.args(tls("clients/app")).arg(r#"{"Take": [1, 7]}"#).output()?;
+    assert_eq!(output.stdout, b"true\n", "{output:?}");
     Ok(())
 }
 

@@ -1,10 +1,9 @@
-//! Warnings and a metric for certificates that expire. Open connections outlive a certificate, so
-//! a cluster would otherwise fail only at its next restart.
+//! Warnings about certificates that expire. Open connections outlive a certificate, so a cluster
+//! would otherwise fail only at its next restart.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use metrics::gauge;
 use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
@@ -15,10 +14,12 @@ const WARNING_DAYS: i64 = 30;
 const DAY: i64 = 24 * 60 * 60;
 
 /// The end of the certificate that expires first in a file.
-#[derive(Debug)]
-pub(super) struct Expiry {
-    file: PathBuf,
-    not_after: UnixTime,
+#[derive(Clone, Debug)]
+pub struct Expiry {
+    /// The file with the certificates.
+    pub file: PathBuf,
+    /// The last moment at which the certificate is valid, as the time since 1970.
+    pub not_after: Duration,
 }
 
 impl Expiry {
@@ -34,16 +35,14 @@ impl Expiry {
             let error = verifier.verify_client_cert(certificate, &[], never).err()?;
             let rustls::Error::InvalidCertificate(error) = error else { return None };
             let CertificateError::ExpiredContext { not_after, .. } = error else { return None };
-            Some(not_after)
+            Some(Duration::from_secs(not_after.as_secs()))
         });
         Some(Self { file: file.to_owned(), not_after: ends.min()? })
     }
 
     /// Reports until the task is aborted.
-    pub(super) async fn watch(self) {
-        let (file, end) = (self.file.display().to_string(), self.not_after.as_secs());
-        gauge!("vsr_kv_certificate_expiry_timestamp_seconds", "file" => file.clone())
-            .set(Duration::from_secs(end));
+    pub(in crate::transport) async fn watch(self) {
+        let (file, end) = (self.file.display(), self.not_after.as_secs());
         let mut reported = None;
         loop {
             let days =

@@ -1,10 +1,14 @@
 //! Passwords, TLS, limits and upgrades, with real processes.
 
+mod defaults;
+mod released;
+
 use std::error::Error;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::thread::sleep;
@@ -36,20 +40,34 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn format(count: usize) -> Tested<Self> {
+    /// A cluster whose nodes have no directories yet.
+    fn empty(count: usize) -> Tested<Self> {
         let reserved = Ports::reserve()?;
         let ports = reserved.numbers().collect::<Vec<_>>().as_chunks().0[..count].to_vec();
         let directory = tempfile::tempdir()?;
-        let cluster = Self { nodes: Vec::new(), directory, ports, _reserved: reserved };
+        Ok(Self { nodes: Vec::new(), directory, ports, _reserved: reserved })
+    }
+
+    fn format(count: usize) -> Tested<Self> {
+        let cluster = Self::empty(count)?;
         for node in 0..count {
             cluster.succeed(&format!("format {}", cluster.place(node)))?;
         }
         Ok(cluster)
     }
 
-    fn place(&self, node: usize) -> String {
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// The value of `--nodes`.
+    fn addresses(&self) -> String {
         let nodes: Vec<_> = self.ports.iter().map(|it| format!("127.0.0.1:{}", it[1])).collect();
-        format!("--directory r{node} --index {node} --nodes {}", nodes.join(","))
+        nodes.join(",")
+    }
+
+    fn place(&self, node: usize) -> String {
+        format!("--directory r{node} --index {node} --nodes {}", self.addresses())
     }
 
     fn command(&self, arguments: &str) -> Command {
@@ -65,6 +83,14 @@ impl Cluster {
     fn succeed(&self, arguments: &str) -> Tested {
         let output = self.run(arguments)?;
         assert!(output.status.success(), "{arguments}: {output:?}");
+        Ok(())
+    }
+
+    /// Runs a command that must exit with `code`, and with `text` in its error.
+    fn fail(&self, arguments: &str, code: i32, text: &str) -> Tested {
+        let output = self.run(arguments)?;
+        let has_text = String::from_utf8_lossy(&output.stderr).contains(text);
+        assert!(output.status.code() == Some(code) && has_text, "{arguments}: {output:?}");
         Ok(())
     }
 
@@ -170,7 +196,7 @@ fn passwords_guard_the_data_the_members_and_backups() -> Tested {
     let mut cluster = Cluster::format(1)?;
     fs::write(cluster.directory.path().join("user"), "old\nnew\n")?;
     fs::write(cluster.directory.path().join("admin"), "root\n")?;
-    cluster.start(0, "--password-file user --admin-password-file admin")?;
+    cluster.start(0, "--password-file user --admin-password-file admin --insecure")?;
     wait_until(|| cluster.ask(0, "AUTH old,PING") == "+OK +PONG");
     for (commands, replies) in [
         ("INCR n,INFO,HELLO 3,MULTI,SENTINEL MASTERS", "-NOAUTH -NOAUTH -NOAUTH -NOAUTH -NOAUTH"),
@@ -265,8 +291,8 @@ fn only_the_owner_can_read_data_and_backups() -> Tested {
     let mut cluster = Cluster::format(1)?;
     cluster.start(0, "")?;
     wait_until(|| cluster.ask(0, "SET a 1") == "+OK");
-    // An earlier attempt has left this.
-    fs::write(cluster.directory.path().join("backup.part"), "")?;
+    // The backup does not keep the mode of this file.
+    fs::write(cluster.path("backup"), "")?;
     cluster.succeed(&format!("backup --from 127.0.0.1:{} --to backup", cluster.ports[0][2]))?;
     let modes = ["r0", "r0/log.2", "r0/checkpoints", "backup"].map(|name| {
         cluster.directory.path().join(name).metadata().map_or(0, |it| it.mode() & 0o777)
@@ -305,6 +331,21 @@ fn mset_has_one_reply_and_its_keys_are_counted() -> Tested {
     cluster.succeed(&format!("restore --from backup {}", cluster.place(0)))?;
     cluster.start(0, "")?;
     wait_until(|| figures(&cluster) == [3, 3 * 10 + 38, 1 << 20].map(Some));
+    cluster.stop()
+}
+
+#[test]
+fn too_large_reply_names_the_limit() -> Tested {
+    let mut cluster = Cluster::format(1)?;
+    cluster.start(0, "")?;
+    wait_until(|| cluster.ask(0, &format!("SET half {}", "v".repeat(32 << 10))) == "+OK");
+    assert_eq!(cluster.ask(0, "SET byte v"), "+OK");
+    assert!(cluster.ask(0, "MGET half half").starts_with("*2 $32768 v"));
+
+    let mut stream = TcpStream::connect(("127.0.0.1", cluster.ports[0][0]))?;
+    stream.write_all(b"MGET half half byte\nMULTI\nMGET half half byte\nEXEC\nQUIT\n")?;
+    let replies = io::read_to_string(stream)?;
+    assert_eq!(replies.matches("at most 64 KiB. Ask for fewer keys").count(), 2, "{replies}");
     cluster.stop()
 }
 
