@@ -24,6 +24,8 @@ const LINES_SHOWN: usize = 25;
 pub struct Cluster {
     /// The path of `vsr-chaos`, which contains the server.
     program: PathBuf,
+    /// For each node that runs another build: the path of that `vsr-kv`.
+    builds: [Option<PathBuf>; NODES],
     sessions_max: u32,
     directory: TempDir,
     children: [Option<Child>; NODES],
@@ -34,8 +36,18 @@ pub struct Cluster {
 impl Cluster {
     /// Starts a new cluster with this `--sessions-max`, and waits until it can lose any node.
     pub fn start(program: impl Into<PathBuf>, sessions_max: u32) -> io::Result<Self> {
+        Self::start_with(program, None, sessions_max)
+    }
+
+    /// As [`Cluster::start`]. If there is a `build` of `vsr-kv`, all nodes begin with that one.
+    pub fn start_with(
+        program: impl Into<PathBuf>,
+        build: Option<&Path>,
+        sessions_max: u32,
+    ) -> io::Result<Self> {
         let mut cluster = Self {
             program: program.into(),
+            builds: std::array::from_fn(|_| build.map(Path::to_owned)),
             sessions_max,
             directory: tempfile::tempdir()?,
             children: Default::default(),
@@ -94,9 +106,28 @@ impl Cluster {
         self.sessions_max = sessions_max;
     }
 
+    /// Restarts a node with this `build` of `vsr-kv`, or else with the build under test. Waits until
+    /// the node has caught up.
+    pub fn restart_with(&mut self, node: usize, build: Option<&Path>) -> io::Result<()> {
+        self.stop(node)?;
+        self.builds[node] = build.map(Path::to_owned);
+        self.repair()
+    }
+
+    /// Fails unless all nodes complete a checkpoint, for which clients must be writing. The nodes
+    /// compare their states at each checkpoint.
+    pub fn await_checkpoint(&self) -> io::Result<()> {
+        let commit = self.info(0, "commit")?;
+        (0..NODES).try_for_each(|node| {
+            self.wait(node, "has no new checkpoint", || Ok(self.info(node, "checkpoint")? > commit))
+        })
+    }
+
     fn command(&self, node: usize, name: &str) -> Command {
-        let mut command = Command::new(&self.program);
-        command.args(["server", name, "--directory"]).arg(self.directory(node));
+        let build = self.builds[node].as_ref();
+        let mut command = Command::new(build.unwrap_or(&self.program));
+        command.args(build.is_none().then_some("server"));
+        command.args([name, "--directory"]).arg(self.directory(node));
         if name != "accept-copy" {
             let nodes = (0..NODES).map(|node| format!("127.0.0.1:{}", self.peer_port(node)));
             let nodes = nodes.collect::<Vec<_>>().join(",");

@@ -8,9 +8,11 @@ mod cluster;
 mod faults;
 mod history;
 mod load;
+mod upgrade;
 
 pub use client::{Connection, Reply};
 pub use cluster::{Cluster, NODES};
 pub use faults::Fault;
 pub use history::{Answer, Call, Log, judge};
 pub use load::Load;
+pub use upgrade::upgrade;
