@@ -29,7 +29,7 @@ pub(super) fn explain(
     let initial = match model.initial(&key) {
         KeyValueState::Value(value) => Some(Some(value)),
         KeyValueState::Absent(_) => Some(None),
-        KeyValueState::Prefix(_) | KeyValueState::Unseen => None,
+        KeyValueState::Prefix(_) | KeyValueState::Unseen | KeyValueState::Unknown(_) => None,
     };
     let register = Register { model, operations, of_key, culprit, value, initial };
     let writers = register.writers(value);

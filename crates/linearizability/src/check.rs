@@ -2,10 +2,8 @@
 
 use crate::engine::{Meter, Outcome};
 use crate::part::{Engine, Part, split};
-use crate::{
-    Budget, Exhausted, History, Model, Refusal, Resource, Verdict, Violation, Witness, explain,
-    verify,
-};
+use crate::witness::{Pending, replay};
+use crate::{Budget, Exhausted, History, Model, Refusal, Resource, Verdict, Violation, explain};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The settings of a check.
@@ -47,26 +45,11 @@ pub fn check_order<M>(
 where
     M: Model,
 {
-    match replay(model, history, order.into_iter().collect()) {
+    match replay(model, history, order, Pending::MayFail, budget) {
         Ok(witness) => Verdict::Linearizable(witness),
+        // A search of all orders would meet the same states, and more.
+        Err(Refusal::Exhausted(exhausted)) => Verdict::Unknown(exhausted),
         Err(_) => check(model, history, budget),
-    }
-}
-
-/// Checks the order. Pending operations in it may have had no effect.
-pub(crate) fn replay<M: Model>(
-    model: &M,
-    history: &History<M::Input, M::Output>,
-    mut order: Vec<usize>,
-) -> Result<Witness, Refusal> {
-    loop {
-        match verify(model, history, order.iter().copied()) {
-            // The result is unknown, so the operation may have had no effect, like a failed swap.
-            Err(Refusal::Answer(index)) if history.operations()[index].is_pending() => {
-                order.retain(|other| *other != index);
-            }
-            decided => return decided,
-        }
     }
 }
 
@@ -174,8 +157,15 @@ where
 /// The number of searches that share the memory budget. More threads are useless.
 const SEARCHES_MAX: usize = 8;
 
-/// A verdict and its number of steps.
-type Decided = (Outcome, u64);
+/// A verdict and its cost.
+type Decided = (Outcome, Cost);
+
+/// What a [`Meter`] has counted.
+#[derive(Debug, Clone, Copy)]
+struct Cost {
+    steps: u64,
+    fan_out: usize,
+}
 
 /// Which parts a check must decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -194,7 +184,7 @@ fn decide_first<M: Model>(
 ) -> Decided {
     let bytes = budget.bytes / parts.min(SEARCHES_MAX);
     let mut meter = Meter::new(&Budget { bytes, ..*budget });
-    (part.decide(engine, &mut meter), meter.steps)
+    (part.decide(engine, &mut meter), Cost { steps: meter.steps, fan_out: meter.fan_out })
 }
 
 /// Decides the parts of `extent`.
@@ -255,14 +245,14 @@ fn conclude<M: Model>(
     engine: Engine,
     budget: &Budget<'_>,
 ) -> Verdict {
-    for (part, (outcome, steps)) in parts.iter().zip(&mut decided) {
+    for (part, (outcome, cost)) in parts.iter().zip(&mut decided) {
         // A single search may use the whole memory budget.
         if let Outcome::Exhausted { resource: Resource::Bytes, .. } = outcome
             && parts.len() > 1
         {
             let mut meter = Meter::new(budget);
             *outcome = part.decide(engine, &mut meter);
-            *steps += meter.steps;
+            cost.steps += meter.steps;
         }
     }
     let is_bad = |(outcome, _): &Decided| matches!(outcome, Outcome::Impossible { .. });
@@ -276,10 +266,11 @@ fn conclude<M: Model>(
         return Verdict::Unknown(exhausted);
     }
     let order = merge(history, parts, &decided);
-    let witness = verify(model, history, order);
-    Verdict::Linearizable(
-        witness.expect("the order of each part is valid, and merging preserves real time"),
-    )
+    match replay(model, history, order, Pending::TakesEffect, budget) {
+        Ok(witness) => Verdict::Linearizable(witness),
+        Err(Refusal::Exhausted(exhausted)) => Verdict::Unknown(exhausted),
+        Err(refusal) => panic!("an engine returned an invalid order: {refusal}"),
+    }
 }
 
 fn exhausted<M: Model>(parts: &[Part<'_, M>], decided: &[Decided]) -> Option<Exhausted> {
@@ -290,7 +281,8 @@ fn exhausted<M: Model>(parts: &[Part<'_, M>], decided: &[Decided]) -> Option<Exh
     };
     Some(Exhausted {
         resource,
-        steps: decided.iter().map(|(_, steps)| steps).sum(),
+        steps: decided.iter().map(|(_, cost)| cost.steps).sum(),
+        fan_out: decided[first].1.fan_out,
         partitions_decided: decided.iter().filter(|decision| !open(decision)).count(),
         partitions: parts.len(),
         placed: (placed, parts[first].operations.len()),

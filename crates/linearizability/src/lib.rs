@@ -64,6 +64,7 @@
 //! - `models` has registers, queues and other objects as sequential specifications.
 //! - `engine` checks the history of one object: by sorting if possible, and otherwise by search.
 //! - `explain` finds the operation that cannot be linearized, and those that contradict it.
+//! - `delivery` checks that a queue without an order loses and invents nothing.
 //! - `transactions` checks isolation levels.
 //! - `workloads` checks sets and counters that converge, IDs, logs with offsets, and watches.
 //!
@@ -72,6 +73,7 @@
 //! verifier checks the proof of each anomaly in them.
 
 mod check;
+pub mod delivery;
 mod engine;
 mod explain;
 mod hash;
@@ -96,10 +98,10 @@ pub use explain::{explain, symptoms};
 pub use history::{Completion, History, HistoryError, Operation, Recorder};
 pub use model::{Model, QueueStep, RegisterStep, RegisterView, SetStep};
 pub use models::{
-    Bag, BagInput, Bank, BankInput, CasRegister, CasRegisterInput, CasRegisterOutput, Counter,
-    CounterInput, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState, Lock,
-    LockInput, Queue, QueueInput, Register, RegisterInput, RegisterOutput, Set, SetInput,
-    SetOutput, Stack, StackInput, Total,
+    Bag, BagInput, Balances, Bank, BankInput, CasRegister, CasRegisterInput, CasRegisterOutput,
+    Counter, CounterInput, Holder, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput,
+    KeyValueState, Lock, LockInput, Queue, QueueInput, Register, RegisterInput, RegisterOutput,
+    Set, SetInput, SetOutput, Stack, StackInput, Total, UnknownValue,
 };
 pub use stream::Stream;
 pub use symbols::{Symbol, Symbols, contrast};

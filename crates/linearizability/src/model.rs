@@ -64,11 +64,17 @@ pub trait Model {
     fn key(&self, input: &Self::Input) -> Self::Key;
 
     /// The initial state of the part `key`.
+    ///
+    /// If that state is unknown, return one that stands for all possibilities, and let
+    /// [`step`](Model::step) narrow it down.
     fn initial(&self, key: &Self::Key) -> Self::State;
 
     /// Appends every state that `input` may lead to from `state` with `output`. There is none if
     /// the output is impossible. Without an output, the operation is pending, and every output is
     /// possible.
+    ///
+    /// Each state beyond the first counts against the [`Budget`](crate::Budget). The first state is
+    /// tried first, so begin with the most likely one.
     fn step(
         &self,
         state: &Self::State,
@@ -78,7 +84,7 @@ pub trait Model {
     );
 
     /// Whether the operation never changes the state. Such operations are placed as soon as they
-    /// fit, and ignored if they are pending.
+    /// fit, and ignored if they are pending. A read may still narrow down an unknown state.
     fn is_read(&self, input: &Self::Input, output: Option<&Self::Output>) -> bool {
         let _ = (input, output);
         false
@@ -98,11 +104,48 @@ pub trait Model {
         None
     }
 
+    /// Splits an unknown initial state into known ones, for a part that
+    /// [`as_register`](Model::as_register) cannot describe as a whole. The default is no split.
+    ///
+    /// The operations must have an order if and only if they have one from some of these states.
+    fn initial_cases(
+        &self,
+        key: &Self::Key,
+        operations: &[&Operation<Self::Input, Self::Output>],
+    ) -> Vec<Self::State> {
+        let _ = (key, operations);
+        Vec::new()
+    }
+
+    /// Like [`as_register`](Model::as_register), for one of the
+    /// [`initial_cases`](Model::initial_cases).
+    fn as_register_from(
+        &self,
+        initial: &Self::State,
+        operations: &[&Operation<Self::Input, Self::Output>],
+    ) -> Option<RegisterView> {
+        let _ = (initial, operations);
+        None
+    }
+
     /// Describes the part `key` as a first-in-first-out queue, if possible. This enables a fast
     /// engine.
     ///
     /// The description must be exact, as for [`as_register`](Model::as_register).
     fn as_queue(
+        &self,
+        key: &Self::Key,
+        operations: &[&Operation<Self::Input, Self::Output>],
+    ) -> Option<Vec<QueueStep>> {
+        let _ = (key, operations);
+        None
+    }
+
+    /// Describes the part `key` as a stack, which is a last-in-first-out queue, if possible. This
+    /// enables a fast engine.
+    ///
+    /// The description must be exact, as for [`as_register`](Model::as_register).
+    fn as_stack(
         &self,
         key: &Self::Key,
         operations: &[&Operation<Self::Input, Self::Output>],
@@ -204,7 +247,7 @@ pub enum RegisterStep {
 /// A part of an object as a register.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterView {
-    /// The initial value.
+    /// The initial value, or [`RegisterView::UNKNOWN`].
     pub initial: u32,
     /// The number of values.
     pub values: u32,
@@ -212,6 +255,11 @@ pub struct RegisterView {
     pub steps: Vec<RegisterStep>,
     /// Whether each step follows from its operation alone. This makes explanations faster.
     pub is_local: bool,
+}
+
+impl RegisterView {
+    /// The initial value of a register that may start with any value, even one that no step has.
+    pub const UNKNOWN: u32 = u32::MAX;
 }
 
 /// The effect of an operation on a queue. Values are numbers that only this description uses.
@@ -223,7 +271,7 @@ pub enum QueueStep {
     Dequeue(u32),
     /// The operation finds the queue empty.
     Empty,
-    /// The operation is pending. It removes the first value, if there is one.
+    /// The operation is pending. It removes the next value, if there is one.
     Unknown,
 }
 

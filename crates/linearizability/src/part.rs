@@ -1,13 +1,16 @@
 //! The part of a history with one key, and the choice of its engines.
 
+mod cases;
+
 use crate::engine::plain::Plain;
 use crate::engine::problem::Problem;
 use crate::engine::queue_space::QueueSpace;
 use crate::engine::race::{self, Runners};
 use crate::engine::space::{ModelSpace, RegisterSpace, Space};
+use crate::engine::stack_space::StackSpace;
 use crate::engine::zones::{self, Zones};
-use crate::engine::{Meter, Outcome, queues, sets};
-use crate::{History, Model, Operation, QueueStep};
+use crate::engine::{Meter, Outcome, queues, sets, stacks};
+use crate::{History, Model, Operation, RegisterView};
 use std::collections::BTreeMap;
 
 /// The engines for a part. All of them give the same verdict, if they give one.
@@ -140,6 +143,37 @@ impl<'a, M: Model> Part<'a, M> {
 
     /// Whether the part is linearizable.
     pub(crate) fn decide(&self, engine: Engine, meter: &mut Meter<'_>) -> Outcome {
+        let cases = match engine.is_for_model() {
+            true => Vec::new(),
+            false => self.model.initial_cases(&self.key, &self.operations),
+        };
+        match cases.is_empty() {
+            true => self.decide_from(None, engine, meter),
+            false => self.decide_cases(&cases, engine, meter),
+        }
+    }
+
+    /// The initial state in one of the model's cases, or without a case.
+    pub(crate) fn initial(&self, case: Option<&M::State>) -> M::State {
+        case.map_or_else(|| self.model.initial(&self.key), Clone::clone)
+    }
+
+    /// The part as a register in one of the model's cases, or without a case.
+    pub(crate) fn as_register(&self, case: Option<&M::State>) -> Option<RegisterView> {
+        let view = match case {
+            Some(initial) => self.model.as_register_from(initial, &self.operations),
+            None => self.model.as_register(&self.key, &self.operations),
+        };
+        view.inspect(|view| assert_eq!(view.steps.len(), self.operations.len()))
+    }
+
+    /// Decides the part in one of the model's cases, or without a case.
+    fn decide_from(
+        &self,
+        case: Option<&M::State>,
+        engine: Engine,
+        meter: &mut Meter<'_>,
+    ) -> Outcome {
         let problem = Problem::new(&self.operations);
         let failures_max = match (problem.len(), problem.open_max) {
             (..=SHORT, _) | (..=MEDIUM, ..=FEW_OPEN) => SHORT_FAILURES,
@@ -149,7 +183,14 @@ impl<'a, M: Model> Part<'a, M> {
         if !engine.is_for_model()
             && let Some(steps) = self.model.as_queue(&self.key, &self.operations)
         {
-            return decide_queue(&problem, &steps, failures_max, engine, meter);
+            let (fresh, sort) = (|| QueueSpace::new(&steps), || queues::decide(&problem, &steps));
+            return decide_queue(&problem, (fresh, sort), failures_max, engine, meter);
+        }
+        if !engine.is_for_model()
+            && let Some(steps) = self.model.as_stack(&self.key, &self.operations)
+        {
+            let (fresh, sort) = (|| StackSpace::new(&steps), || stacks::decide(&problem, &steps));
+            return decide_queue(&problem, (fresh, sort), failures_max, engine, meter);
         }
         if engine.is_complete()
             && let Some(outcome) = self.decide_set(&problem)
@@ -157,7 +198,7 @@ impl<'a, M: Model> Part<'a, M> {
             return outcome;
         }
         let begin = || {
-            let space = ModelSpace::new(self.model, &self.key, &self.operations);
+            let space = ModelSpace::new(self.model, self.initial(case), &self.operations);
             let plain = Plain::new(&problem, &space, engine.is_complete());
             (space, plain)
         };
@@ -168,47 +209,12 @@ impl<'a, M: Model> Part<'a, M> {
                 return outcome;
             }
         }
-        let view = match engine.is_for_model() {
-            true => None,
-            false => self.model.as_register(&self.key, &self.operations),
-        };
-        let sorted = match &view {
-            _ if !engine.is_complete() => Zones::Undecided,
-            Some(view) => {
-                assert_eq!(view.steps.len(), self.operations.len());
-                zones::decide(&problem, view)
-            }
-            None => Zones::Undecided,
-        };
-        match sorted {
-            Zones::Order(order) => return Outcome::Order(order),
-            Zones::Impossible(core) => {
-                return Outcome::Impossible { core: Some(core), level: None };
-            }
-            Zones::Undecided => {}
+        if !engine.is_for_model()
+            && let Some(view) = self.as_register(case)
+        {
+            return decide_register(&problem, view, begun, engine, meter);
         }
-        if let Some(view) = view {
-            let failures_max =
-                if problem.len() <= LONG { REGISTER_FAILURES } else { LONG_REGISTER_FAILURES };
-            let plain = match &mut begun {
-                _ if !engine.is_complete() => None,
-                Some((space, plain)) => try_plain(plain, space, failures_max, meter),
-                None => {
-                    let mut space = RegisterSpace::without_classes(&view);
-                    let mut plain = Plain::new(&problem, &space, true);
-                    try_plain(&mut plain, &mut space, failures_max, meter)
-                }
-            };
-            return plain.unwrap_or_else(|| {
-                search(&problem, &mut RegisterSpace::new(&view), engine, meter)
-            });
-        }
-        let (mut space, mut plain) = begun.unwrap_or_else(begin);
-        #[cfg(any(test, feature = "bench"))]
-        if engine == Engine::Plain {
-            return plain.run(&mut space, usize::MAX, meter);
-        }
-        search_all(&problem, &mut space, &mut plain, || begin().0, engine, meter)
+        search_all(&problem, begun.unwrap_or_else(begin), || begin().0, engine, meter)
     }
 }
 
@@ -216,58 +222,89 @@ impl<M: Model> Part<'_, M> {
     /// Decides a set that only grows.
     fn decide_set(&self, problem: &Problem) -> Option<Outcome> {
         let steps = self.model.as_set(&self.key, &self.operations)?;
-        match sets::decide(problem, &steps) {
-            Zones::Order(order) => Some(Outcome::Order(order)),
-            Zones::Impossible(core) => Some(Outcome::Impossible { core: Some(core), level: None }),
-            Zones::Undecided => None,
-        }
+        sets::decide(problem, &steps).outcome()
     }
 }
 
-/// Decides a queue: by a short search, by sorting, or by a long search.
-fn decide_queue(
+/// Decides a register: by sorting, by a short search, or by a long search. `begun` is a short
+/// search that can continue.
+fn decide_register<S: Space>(
     problem: &Problem,
-    steps: &[QueueStep],
+    mut view: RegisterView,
+    begun: Option<(S, Plain<'_>)>,
+    engine: Engine,
+    meter: &mut Meter<'_>,
+) -> Outcome {
+    let initial = zones::initial::values(problem, &view);
+    if engine.is_complete() {
+        if let Some(outcome) = zones::initial::decide(problem, &mut view, &initial).outcome() {
+            return outcome;
+        }
+        let failures_max =
+            if problem.len() <= LONG { REGISTER_FAILURES } else { LONG_REGISTER_FAILURES };
+        let outcome = match begun {
+            Some((mut space, mut plain)) => try_plain(&mut plain, &mut space, failures_max, meter),
+            None => {
+                let mut space = RegisterSpace::without_classes(&view, &initial);
+                let mut plain = Plain::new(problem, &space, true);
+                try_plain(&mut plain, &mut space, failures_max, meter)
+            }
+        };
+        if let Some(outcome) = outcome {
+            return outcome;
+        }
+    }
+    search(problem, &mut RegisterSpace::new(&view, &initial), engine, meter)
+}
+
+/// Decides a queue or a stack: by a short search, by sorting, or by a long search.
+fn decide_queue<S: Space>(
+    problem: &Problem,
+    (fresh, sort): (impl Fn() -> S, impl FnOnce() -> Zones),
     failures_max: usize,
     engine: Engine,
     meter: &mut Meter<'_>,
 ) -> Outcome {
-    let mut space = QueueSpace::new(steps);
-    let mut plain = Plain::new(problem, &space, engine.is_complete());
-    if engine == Engine::Auto
-        && failures_max > 0
-        && let Some(outcome) = try_plain(&mut plain, &mut space, failures_max, meter)
+    let begin = || {
+        let space = fresh();
+        let plain = Plain::new(problem, &space, engine.is_complete());
+        (space, plain)
+    };
+    let mut begun = None;
+    if engine == Engine::Auto && failures_max > 0 {
+        let (space, plain) = begun.insert(begin());
+        if let Some(outcome) = try_plain(plain, space, failures_max, meter) {
+            return outcome;
+        }
+    }
+    if engine.is_complete()
+        && let Some(outcome) = sort().outcome()
     {
         return outcome;
     }
-    let sorted =
-        if engine.is_complete() { queues::decide(problem, steps) } else { Zones::Undecided };
-    match sorted {
-        Zones::Order(order) => Outcome::Order(order),
-        Zones::Impossible(core) => Outcome::Impossible { core: Some(core), level: None },
-        Zones::Undecided => {
-            search_all(problem, &mut space, &mut plain, || QueueSpace::new(steps), engine, meter)
-        }
-    }
+    search_all(problem, begun.unwrap_or_else(begin), &fresh, engine, meter)
 }
 
 /// Runs the plain search for a while, and then the others.
 fn search_all<S: Space>(
     problem: &Problem,
-    space: &mut S,
-    plain: &mut Plain<'_>,
+    (mut space, mut plain): (S, Plain<'_>),
     fresh: impl FnOnce() -> S,
     engine: Engine,
     meter: &mut Meter<'_>,
 ) -> Outcome {
+    #[cfg(any(test, feature = "bench"))]
+    if engine == Engine::Plain {
+        return plain.run(&mut space, usize::MAX, meter);
+    }
     if engine.is_complete()
-        && let Some(outcome) = try_plain(plain, space, MODEL_FAILURES, meter)
+        && let Some(outcome) = try_plain(&mut plain, &mut space, MODEL_FAILURES, meter)
     {
         return outcome;
     }
-    // The states of the plain search may have used up the memory.
-    *space = fresh();
-    search(problem, space, engine, meter)
+    // The plain search may have used up the memory.
+    drop((space, plain));
+    search(problem, &mut fresh(), engine, meter)
 }
 
 /// The number of failed configurations after which the plain search ends. The other searches have
@@ -292,11 +329,8 @@ fn try_plain<S: Space>(
     failures_max: usize,
     meter: &mut Meter<'_>,
 ) -> Option<Outcome> {
-    let mut first = meter.part(meter.left() / 2);
-    let outcome = plain.run(space, failures_max, &mut first);
-    meter.steps += first.steps;
-    match outcome {
-        Outcome::Order(_) | Outcome::Impossible { .. } => Some(outcome),
+    match meter.within(meter.left() / 2, |meter| plain.run(space, failures_max, meter)) {
+        outcome @ (Outcome::Order(_) | Outcome::Impossible { .. }) => Some(outcome),
         Outcome::Exhausted { .. } => None,
     }
 }

@@ -8,6 +8,10 @@ use std::fmt;
 #[cfg(test)]
 mod tests;
 
+/// The number of states that a stream keeps for a key. It forgets further ones, which can only
+/// cause a refusal.
+const STATES_MAX: usize = 16;
+
 /// An operation that is not verified yet.
 struct Held<I, O> {
     index: usize,
@@ -36,8 +40,9 @@ enum Last {
 /// replays completed operations with a known position and forgets them, so a history may have any
 /// length.
 ///
-/// It accepts a history if [`check_order`](crate::check_order) would accept it without a search. A
-/// refusal proves nothing. For a verdict, record the whole history and check it.
+/// It accepts a history only if [`check_order`](crate::check_order) would accept it without a search.
+/// If the model allows many states, it follows only the first few. A refusal proves nothing. For a
+/// verdict, record the whole history and check it.
 ///
 /// ```
 /// use linearizability::{Register, RegisterInput::{Read, Write}, RegisterOutput::{Value, Written}, Stream};
@@ -303,13 +308,17 @@ impl<M: Model> Stream<M> {
         self.next.clear();
         for state in &*now {
             model.step(state, &operation.input, operation.output(), &mut self.next);
+            deduplicate(&mut self.next);
+            if self.next.len() >= STATES_MAX {
+                self.next.truncate(STATES_MAX);
+                break;
+            }
         }
         if self.next.is_empty() {
             // The result is unknown, so the operation may have had no effect, like a failed swap.
             let is_pending = operation.is_pending();
             return if is_pending { Ok(()) } else { Err(Refusal::Answer(index)) };
         }
-        deduplicate(&mut self.next);
         std::mem::swap(now, &mut self.next);
         if self.latest.is_none_or(|(call, _)| call < operation.call) {
             self.latest = Some((operation.call, index));

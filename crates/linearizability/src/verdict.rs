@@ -121,7 +121,12 @@ pub struct Exhausted {
     /// The largest number of operations that an order explained in the first undecided part, and
     /// the number of its operations.
     pub placed: (usize, usize),
+    /// The largest number of states that one step of the model led to in that part.
+    pub fan_out: usize,
 }
+
+/// From this number of next states on, the model is the likely reason for an unknown verdict.
+const WIDE: usize = 8;
 
 impl fmt::Display for Exhausted {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -135,7 +140,19 @@ impl fmt::Display for Exhausted {
             self.partitions,
             self.placed.0,
             self.placed.1,
-        )
+        )?;
+        match self.fan_out {
+            _ if self.resource == Resource::Time => Ok(()),
+            0..WIDE => formatter.write_str(
+                ". Fewer concurrent clients, fewer unknown outcomes and unique values all make the \
+                 search shorter",
+            ),
+            states => write!(
+                formatter,
+                ". One step of the model led to {states} states. Let `Model::step` return fewer, \
+                 for example by ending a lease only when an answer shows that it has ended"
+            ),
+        }
     }
 }
 
@@ -145,7 +162,8 @@ impl fmt::Display for Exhausted {
 /// any number of threads. Stopping by time gives up this guarantee.
 #[derive(Clone, Copy)]
 pub struct Budget<'a> {
-    /// Attempts to place an operation, for each part of the object.
+    /// Attempts to place an operation, for each part of the object. An attempt that leads to
+    /// large or several states counts more.
     pub steps: u64,
     /// Memory of all searches together in bytes, without the parts that are linear in the history.
     pub bytes: usize,

@@ -1,7 +1,14 @@
-//! Verifies an order in linear time, without a search.
+//! Verifies an order. That takes linear time, unless a step of the model leads to several states.
 
-use crate::{History, Model, Witness};
+mod branches;
+
+use crate::engine::Meter;
+use crate::hash::hash_of;
+use crate::{Budget, Exhausted, History, Model, Operation, Witness};
+use branches::{Branches, Stuck};
+use hashbrown::HashTable;
 use std::collections::BTreeMap;
+use std::hash::Hash;
 
 /// The reason why an order does not explain a history. Operations are indices in the history.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,21 +35,54 @@ pub enum Refusal {
     /// The operation would have another output.
     #[error("operation {0} cannot return its output at its place in the order")]
     Answer(usize),
+    /// The model allows so many states that the budget ran out. The order may be valid.
+    #[error("{0}")]
+    Exhausted(Exhausted),
 }
 
-/// Replays `order` and checks real time in one pass. The order may omit pending operations.
+/// Replays `order` and checks real time. The order may omit pending operations. If the model allows
+/// several states, the default [`Budget`] limits the search among them.
 ///
 /// # Errors
 ///
-/// The first problem. It proves nothing about the history, because another order may be valid.
+/// A problem of this order. It proves nothing about the history, because another order may be
+/// valid.
 pub fn verify<M: Model>(
     model: &M,
     history: &History<M::Input, M::Output>,
     order: impl IntoIterator<Item = usize>,
 ) -> Result<Witness, Refusal> {
+    replay(model, history, order, Pending::TakesEffect, &Budget::default())
+}
+
+/// What it means that an order has a pending operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pending {
+    TakesEffect,
+    /// The operation is left out where it is impossible. It may have been a swap that failed.
+    MayFail,
+}
+
+/// The replay of one key.
+struct Track<S> {
+    state: S,
+    /// The number of operations that have led to the state.
+    replayed: usize,
+    /// All operations from the first one with several next states on. They are replayed last.
+    deferred: Vec<usize>,
+}
+
+/// Like [`verify`], with a budget for each key.
+pub(crate) fn replay<M: Model>(
+    model: &M,
+    history: &History<M::Input, M::Output>,
+    order: impl IntoIterator<Item = usize>,
+    pending: Pending,
+    budget: &Budget<'_>,
+) -> Result<Witness, Refusal> {
     let operations = history.operations();
     let mut seen = vec![false; operations.len()];
-    let mut states: BTreeMap<M::Key, Vec<M::State>> = BTreeMap::new();
+    let mut tracks: BTreeMap<M::Key, Track<M::State>> = BTreeMap::new();
     let mut next = Vec::new();
     let mut latest: Option<(i64, usize)> = None;
     let mut verified = Vec::with_capacity(operations.len());
@@ -56,47 +96,121 @@ pub fn verify<M: Model>(
         {
             return Err(Refusal::RealTime { operation: index, before });
         }
+        let track = tracks.entry(model.key(&operation.input)).or_insert_with_key(|key| Track {
+            state: model.initial(key),
+            replayed: 0,
+            deferred: Vec::new(),
+        });
+        let may_fail = pending == Pending::MayFail && operation.is_pending();
+        match track
+            .deferred
+            .is_empty()
+            .then(|| apply(model, &mut track.state, operation, may_fail, &mut next))
+        {
+            Some(0) if may_fail => continue,
+            Some(0) => return Err(Refusal::Answer(index)),
+            Some(1) => track.replayed += 1,
+            Some(_) | None => track.deferred.push(index),
+        }
         if latest.is_none_or(|(call, _)| call < operation.call) {
             latest = Some((operation.call, index));
         }
-        let key = model.key(&operation.input);
-        let now = states.entry(key).or_insert_with_key(|key| vec![model.initial(key)]);
-        let is_possible = match &mut now[..] {
-            [state] => model.advance(state, &operation.input, operation.output()),
-            _ => None,
-        };
-        if is_possible == Some(false) {
-            return Err(Refusal::Answer(index));
-        }
-        if is_possible.is_none() {
-            next.clear();
-            for state in &*now {
-                model.step(state, &operation.input, operation.output(), &mut next);
-            }
-            if next.is_empty() {
-                return Err(Refusal::Answer(index));
-            }
-            deduplicate(&mut next);
-            std::mem::swap(now, &mut next);
-        }
         verified.push(u32::try_from(index).expect("a history is indexed in 31 bits"));
     }
-    match (0..operations.len()).find(|&index| !seen[index] && !operations[index].is_pending()) {
-        Some(missing) => Err(Refusal::Missing(missing)),
-        None => Ok(Witness { order: verified }),
+    let is_missing = |&index: &usize| !seen[index] && !operations[index].is_pending();
+    if let Some(missing) = (0..operations.len()).find(is_missing) {
+        return Err(Refusal::Missing(missing));
     }
+    let failed = replay_deferred(model, history, tracks.into_values(), pending, budget)?;
+    verified.retain(|&index| failed.binary_search(&(index as usize)).is_err());
+    Ok(Witness { order: verified })
 }
 
-/// Removes duplicate states. There are rarely more than a few.
-pub(crate) fn deduplicate<S: Eq>(states: &mut Vec<S>) {
-    let mut kept = 0;
-    for index in 0..states.len() {
-        if !states[..kept].contains(&states[index]) {
-            states.swap(kept, index);
-            kept += 1;
+/// Replays the deferred operations of all keys. Returns the pending ones that failed, sorted.
+fn replay_deferred<M: Model>(
+    model: &M,
+    history: &History<M::Input, M::Output>,
+    tracks: impl ExactSizeIterator<Item = Track<M::State>>,
+    pending: Pending,
+    budget: &Budget<'_>,
+) -> Result<Vec<usize>, Refusal> {
+    let (partitions, mut steps, mut failed) = (tracks.len(), 0, Vec::new());
+    let open = tracks.enumerate().filter(|(_, track)| !track.deferred.is_empty());
+    for (partitions_decided, Track { state, replayed, deferred }) in open {
+        let mut meter = Meter::new(budget);
+        let operations = deferred.iter().map(|&index| &history.operations()[index]).collect();
+        let outcome = Branches::new(model, operations, pending).run(state, &mut meter);
+        steps += meter.steps;
+        match outcome {
+            Ok(places) => failed.extend(places.into_iter().map(|place| deferred[place])),
+            Err(Stuck { place, resource: None }) => return Err(Refusal::Answer(deferred[place])),
+            Err(Stuck { place, resource: Some(resource) }) => {
+                return Err(Refusal::Exhausted(Exhausted {
+                    resource,
+                    steps,
+                    partitions_decided,
+                    partitions,
+                    placed: (replayed + place, replayed + deferred.len()),
+                    fan_out: meter.fan_out,
+                }));
+            }
         }
     }
-    states.truncate(kept);
+    failed.sort_unstable();
+    Ok(failed)
+}
+
+/// Returns the number of states that an operation leads to. One such state replaces `state`, and
+/// several are left in `next`. If there is none, `state` is intact only with `keeps_state`.
+pub(crate) fn apply<M: Model>(
+    model: &M,
+    state: &mut M::State,
+    operation: &Operation<M::Input, M::Output>,
+    keeps_state: bool,
+    next: &mut Vec<M::State>,
+) -> usize {
+    if !keeps_state
+        && let Some(is_possible) = model.advance(state, &operation.input, operation.output())
+    {
+        return usize::from(is_possible);
+    }
+    next.clear();
+    model.step(state, &operation.input, operation.output(), next);
+    let count = next.len();
+    if let [after] = &mut next[..] {
+        std::mem::swap(state, after);
+    }
+    count
+}
+
+/// Moves to the first state that an operation leads to. Returns whether there is one.
+pub(crate) fn follow<M: Model>(
+    model: &M,
+    state: &mut M::State,
+    operation: &Operation<M::Input, M::Output>,
+) -> bool {
+    let mut next = Vec::new();
+    let count = apply(model, state, operation, false, &mut next);
+    if count > 1 {
+        *state = next.swap_remove(0);
+    }
+    count > 0
+}
+
+/// Removes duplicate states, and keeps the order of the others.
+pub(crate) fn deduplicate<S: Eq + Hash>(states: &mut Vec<S>) {
+    if states.len() < 2 {
+        return;
+    }
+    let mut known: HashTable<(u64, usize)> = HashTable::with_capacity(states.len());
+    for index in 0..states.len() {
+        let (hash, kept) = (hash_of(&states[index]), known.len());
+        if known.find(hash, |&(_, other)| states[other] == states[index]).is_none() {
+            states.swap(kept, index);
+            known.insert_unique(hash, (hash, kept), |&(hash, _)| hash);
+        }
+    }
+    states.truncate(known.len());
 }
 
 #[cfg(test)]

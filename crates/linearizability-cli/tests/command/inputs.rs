@@ -142,7 +142,8 @@ fn a_value_that_no_transaction_wrote_is_assumed_only_at_first() {
     let (early, late) = (in_turn(&[(0, read), (1, write)]), in_turn(&[(0, write), (1, read)]));
     expect(&early, &[], 0, &["Assumed\n    the first reads show what was there before: k = 42"]);
     expect(&early, &["--initial", "absent"], 11, &["no transaction wrote 42 to k"]);
-    expect(&late, &["--level", "serializable"], 11, &["unwritten-read", "use --initial"]);
+    expect(&late, &["--level", "serializable"], 0, &["what was there before: k = 42"]);
+    expect(&late, &[], 11, &["not strict serializable", "its first value"]);
     expect(&late, &["--level", "serializable", "--initial", "42"], 0, &[]);
 }
 

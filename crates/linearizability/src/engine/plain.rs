@@ -4,7 +4,7 @@
 //! It has no further reductions, so it is the fastest search while it rarely backtracks. Benchmarks
 //! and tests compare the other engines with it.
 
-use super::problem::Problem;
+use super::problem::{Event, Problem};
 use super::space::{Space, hash_configuration, toggle};
 use super::{Meter, Outcome};
 use crate::Resource;
@@ -12,6 +12,9 @@ use hashbrown::HashTable;
 
 /// The number of steps between two checks of the budget.
 const CHECK_PERIOD: u64 = 32;
+
+/// Frontiers are used if the bits of all operations take more words than this, and than a frontier.
+const WORDS_MAX: usize = 8;
 
 /// A placed operation, with the data for backtracking.
 #[derive(Debug, Clone, Copy)]
@@ -26,12 +29,15 @@ struct Choice {
 /// The search. It can be continued with a larger budget.
 ///
 /// Unexplained events are a doubly linked list, so that removing and restoring an operation is
-/// cheap. The memory is one bit for each operation and configuration.
+/// cheap. A memorized configuration takes one bit for each operation. In a long part, it has
+/// only its *frontier* instead: the unexplained events up to the first return.
 #[derive(Debug)]
 pub(crate) struct Plain<'a> {
     problem: &'a Problem,
     /// Whether only failed configurations are memorized. Other checkers memorize all.
     is_lazy: bool,
+    /// The number of initial states that have no order.
+    refuted: usize,
     /// The current state, event and successor.
     state: u32,
     place: usize,
@@ -49,15 +55,18 @@ pub(crate) struct Plain<'a> {
     failures_before: usize,
     required_left: usize,
     memo: HashTable<u32>,
-    /// The memoized configurations: first the state, then the set.
+    /// The memoized configurations, each with either its set or its frontier.
+    has_frontiers: bool,
     sets: Vec<u64>,
+    frontiers: Vec<Event>,
+    frontier_ends: Vec<usize>,
     states: Vec<u32>,
     hashes: Vec<u64>,
 }
 
 impl<'a> Plain<'a> {
     pub(crate) fn new<S: Space>(problem: &'a Problem, space: &S, is_lazy: bool) -> Self {
-        let initial = space.initial();
+        let initial = space.initial()[0];
         let count = problem.events.len();
         let mut places = vec![(0, None); problem.len()];
         for (place, event) in problem.events.iter().enumerate() {
@@ -70,6 +79,7 @@ impl<'a> Plain<'a> {
         let mut search = Self {
             problem,
             is_lazy,
+            refuted: 0,
             state: initial,
             place: count,
             alternative: 0,
@@ -83,7 +93,10 @@ impl<'a> Plain<'a> {
             failures_before: 0,
             required_left: problem.required,
             memo: HashTable::new(),
+            has_frontiers: is_lazy && words > WORDS_MAX.max(problem.open_max / 2),
             sets: Vec::new(),
+            frontiers: Vec::new(),
+            frontier_ends: Vec::new(),
             states: Vec::new(),
             hashes: Vec::new(),
         };
@@ -126,8 +139,11 @@ impl<'a> Plain<'a> {
         let head = self.problem.events.len();
         let (mut state, mut place, mut alternative) = (self.state, self.place, self.alternative);
         let mut successors = Vec::new();
+        let mut check_at = meter.steps;
         while self.required_left > 0 {
-            if !self.is_lazy || meter.steps.is_multiple_of(CHECK_PERIOD) {
+            if meter.steps >= check_at {
+                space.charge(meter);
+                check_at = meter.steps + if self.is_lazy { CHECK_PERIOD } else { 1 };
                 (self.state, self.place, self.alternative) = (state, place, alternative);
                 meter.check(self.size() + space.size())?;
                 if self.states.len() - self.failures_before > failures_max {
@@ -142,8 +158,11 @@ impl<'a> Plain<'a> {
                 space.step(state, space.class(operation), &mut successors);
                 if let Some(&after) = successors.get(alternative) {
                     self.toggle(operation);
-                    let is_new =
-                        if self.is_lazy { !self.has_failed(after) } else { self.remember(after) };
+                    let is_new = if self.is_lazy {
+                        !self.has_failed(after, operation)
+                    } else {
+                        self.remember(after)
+                    };
                     if is_new {
                         self.place(operation, alternative, state);
                         state = after;
@@ -163,10 +182,19 @@ impl<'a> Plain<'a> {
                     self.remember(state);
                 }
                 let Some(choice) = self.unplace() else {
-                    return Ok(false);
+                    self.refuted += 1;
+                    let Some(&initial) = space.initial().get(self.refuted) else {
+                        return Ok(false);
+                    };
+                    (state, place, alternative) = (initial, self.next[head], 0);
+                    continue;
                 };
+                // If there is no order after a read that fits, there is none without it either.
+                let operation = choice.operation as usize;
+                let is_hopeless =
+                    self.is_lazy && state == choice.state && space.is_read(space.class(operation));
                 state = choice.state;
-                place = self.places[choice.operation as usize].0;
+                place = if is_hopeless { head } else { self.places[operation].0 };
                 alternative = choice.alternative + 1;
             }
         }
@@ -210,16 +238,26 @@ impl<'a> Plain<'a> {
         Some(choice)
     }
 
-    /// Whether this set of placed operations with this state is known to fail.
-    fn has_failed(&self, state: u32) -> bool {
-        !self.memo.is_empty() && self.is_known(state, hash_configuration(state, self.placed_hash))
+    /// Whether the placed operations and `operation` are known to fail with this state.
+    fn has_failed(&self, state: u32, operation: usize) -> bool {
+        !self.memo.is_empty()
+            && self.is_known(state, hash_configuration(state, self.placed_hash), Some(operation))
     }
 
-    fn is_known(&self, state: u32, hash: u64) -> bool {
+    /// `placing` is an operation that counts as placed, although its events are still in the list.
+    fn is_known(&self, state: u32, hash: u64, placing: Option<usize>) -> bool {
         let words = self.placed.len();
         let known = self.memo.find(hash, |&number| {
             let number = number as usize;
-            self.states[number] == state && self.sets[number * words..][..words] == self.placed[..]
+            if self.states[number] != state {
+                return false;
+            }
+            if !self.has_frontiers {
+                return self.sets[number * words..][..words] == self.placed[..];
+            }
+            let start = number.checked_sub(1).map_or(0, |last| self.frontier_ends[last]);
+            let known = &self.frontiers[start..self.frontier_ends[number]];
+            frontier(self.problem, &self.next, placing).eq(known.iter().copied())
         });
         known.is_some()
     }
@@ -227,11 +265,17 @@ impl<'a> Plain<'a> {
     /// Memorizes this set of placed operations with this state. Returns whether it is new.
     fn remember(&mut self, state: u32) -> bool {
         let hash = hash_configuration(state, self.placed_hash);
-        if self.is_known(state, hash) {
+        // A configuration fails only once, because it is not entered again.
+        if !self.is_lazy && self.is_known(state, hash, None) {
             return false;
         }
         let number = u32::try_from(self.states.len()).expect("memory for 2^32 configurations");
-        self.sets.extend_from_slice(&self.placed);
+        if self.has_frontiers {
+            self.frontiers.extend(frontier(self.problem, &self.next, None));
+            self.frontier_ends.push(self.frontiers.len());
+        } else {
+            self.sets.extend_from_slice(&self.placed);
+        }
         self.states.push(state);
         self.hashes.push(hash);
         let hashes = &self.hashes;
@@ -240,6 +284,24 @@ impl<'a> Plain<'a> {
     }
 
     fn size(&self) -> usize {
-        self.sets.capacity() * 8 + self.states.capacity() * 12 + self.memo.capacity() * 6
+        (self.sets.capacity() + self.frontier_ends.capacity()) * 8
+            + self.frontiers.capacity() * 4
+            + self.states.capacity() * 12
+            + self.memo.capacity() * 6
     }
+}
+
+/// The unexplained events up to the first return, without those of `placing`. All other operations
+/// that are called before that return are placed, and no later one is.
+fn frontier(
+    problem: &Problem,
+    next: &[usize],
+    placing: Option<usize>,
+) -> impl Iterator<Item = Event> {
+    let places = std::iter::successors(next.last(), |place| next.get(**place));
+    let events = places.map_while(|place| problem.events.get(*place).copied());
+    let mut is_over = false;
+    events
+        .filter(move |event| Some(event.operation()) != placing)
+        .take_while(move |event| !std::mem::replace(&mut is_over, event.is_return()))
 }

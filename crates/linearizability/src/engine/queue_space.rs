@@ -3,7 +3,7 @@
 //! A state is the end of a path in a tree of all enqueued values. So states share their values, and
 //! no operation copies a queue.
 
-use super::space::Space;
+use super::space::{Space, classify};
 use crate::hash::{Map, mix};
 use crate::{QueueStep, RegisterStep};
 use hashbrown::HashTable;
@@ -46,9 +46,10 @@ pub(crate) struct QueueSpace {
 
 impl QueueSpace {
     pub(crate) fn new(steps: &[QueueStep]) -> Self {
+        let (classes, steps) = classify(steps);
         let mut space = Self {
-            classes: Vec::with_capacity(steps.len()),
-            steps: Vec::new(),
+            classes,
+            steps,
             nodes: vec![Node::default()],
             children: Map::default(),
             states: Vec::new(),
@@ -56,15 +57,6 @@ impl QueueSpace {
             powers: vec![1],
         };
         space.number(State::default());
-        let mut classes: Map<QueueStep, u32> = Map::default();
-        for step in steps {
-            let fresh = u32::try_from(space.steps.len()).expect("classes are operations");
-            let class = *classes.entry(*step).or_insert(fresh);
-            if class == fresh {
-                space.steps.push(*step);
-            }
-            space.classes.push(class);
-        }
         space
     }
 
@@ -135,10 +127,6 @@ fn is_same(nodes: &[Node], first: &State, second: &State) -> bool {
 }
 
 impl Space for QueueSpace {
-    fn initial(&self) -> u32 {
-        0
-    }
-
     fn class(&self, operation: usize) -> u32 {
         self.classes[operation]
     }
@@ -177,7 +165,7 @@ mod tests {
 
     /// The state after these operations.
     fn run(space: &mut QueueSpace, operations: &[usize]) -> u32 {
-        let mut state = vec![space.initial()];
+        let mut state = space.initial().to_vec();
         for &operation in operations {
             let (last, class) = (state[0], space.class(operation));
             state.clear();
@@ -195,7 +183,7 @@ mod tests {
         assert_eq!(first, run(&mut space, &[1, 0, 4, 3, 2]));
         assert_eq!(first, run(&mut space, &[0, 5, 2]));
         assert_ne!(first, run(&mut space, &[0, 2, 3, 2]));
-        assert_eq!(space.initial(), run(&mut space, &[1, 5, 5]));
+        assert_eq!(run(&mut space, &[1, 5, 5]), space.initial()[0]);
     }
 
     #[test]

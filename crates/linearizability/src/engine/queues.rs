@@ -203,9 +203,11 @@ impl Operations {
     fn cover(&self, empty: u32, call: i64, returned: i64) -> Core {
         let mut core = vec![empty];
         let mut covered = call;
+        let mut items = self.items.iter().peekable();
         while covered <= returned {
-            let end = self.items.partition_point(|item| item.enqueued.1 < covered);
-            let Some(item) = self.items[..end].iter().max_by_key(|item| item.dequeued.0) else {
+            // The values of earlier rounds are gone before `covered`.
+            let present = std::iter::from_fn(|| items.next_if(|item| item.enqueued.1 < covered));
+            let Some(item) = present.max_by_key(|item| item.dequeued.0) else {
                 break;
             };
             if item.dequeued.0 <= covered {

@@ -1,23 +1,46 @@
 //! States and operations as numbers, so that searches compare and hash only integers.
 
+use super::{Meter, ModelCost};
 use crate::hash::{Map, hash_of, mix};
+use crate::witness::deduplicate;
 use crate::{Model, Operation, RegisterStep, RegisterView};
 use hashbrown::HashTable;
+use std::hash::Hash;
 
 /// The interface between searches and models.
 pub(crate) trait Space {
-    /// The initial state.
-    fn initial(&self) -> u32;
+    /// The possible initial states, the most likely one first.
+    fn initial(&self) -> &[u32] {
+        &[0]
+    }
     /// The class of an operation. Operations of one class behave alike.
     fn class(&self, operation: usize) -> u32;
-    /// Whether the class never changes a state.
+    /// Whether the class never changes a known state.
     fn is_read(&self, class: u32) -> bool;
+    /// Whether a read may have narrowed down this state in an earlier [`Space::step`].
+    fn may_be_unknown(&self, _state: u32) -> bool {
+        false
+    }
     /// Appends the successor states of `state` after an operation of `class`.
     fn step(&mut self, state: u32, class: u32, next: &mut Vec<u32>);
     /// The effect of the class on a register, if the model is one.
     fn register(&self, class: u32) -> Option<RegisterStep>;
     /// The memory in bytes.
     fn size(&self) -> usize;
+    /// Adds the steps that the model has cost since the last call, beyond one for each attempt.
+    fn charge(&mut self, _meter: &mut Meter<'_>) {}
+}
+
+/// Numbers equal steps alike. Returns the number of each step, and the step of each number.
+pub(crate) fn classify<T: Copy + Eq + Hash>(steps: &[T]) -> (Vec<u32>, Vec<T>) {
+    let (mut numbers, mut distinct) = (Map::default(), Vec::new());
+    let class = |step: &T| {
+        *numbers.entry(*step).or_insert_with(|| {
+            distinct.push(*step);
+            u32::try_from(distinct.len() - 1).expect("classes are operations")
+        })
+    };
+    (steps.iter().map(class).collect(), distinct)
 }
 
 /// The states and operations of any model, with memoized transitions.
@@ -31,12 +54,15 @@ pub(crate) struct ModelSpace<'a, M: Model> {
     classes: Vec<u32>,
     members: Vec<&'a Operation<M::Input, M::Output>>,
     reads: Vec<bool>,
-    /// The range of successors for each state and class. States have a row of classes while that is
-    /// short.
+    /// No read has narrowed down a state with this number or a higher one.
+    known_from: u32,
+    /// For each state and class, the range of its successors, or the only one and [`SINGLE`]. States
+    /// have a row of classes while that is short.
     rows: Vec<(u32, u32)>,
     transitions: Map<(u32, u32), (u32, u32)>,
     successors: Vec<u32>,
     scratch: Vec<M::State>,
+    cost: ModelCost,
 }
 
 /// A transition that is not computed yet.
@@ -45,10 +71,16 @@ const NOT_COMPUTED: (u32, u32) = (u32::MAX, u32::MAX);
 /// The number of transitions in rows. Further ones are in a hash map.
 const ROWS_MAX: usize = 1 << 20;
 
+/// The number of transitions at which that map is emptied. A search rarely goes back far.
+const TRANSITIONS_MAX: usize = 200_000;
+
+/// Marks a transition to exactly one state.
+const SINGLE: u32 = u32::MAX;
+
 impl<'a, M: Model> ModelSpace<'a, M> {
     pub(crate) fn new(
         model: &'a M,
-        key: &M::Key,
+        initial: M::State,
         operations: &[&'a Operation<M::Input, M::Output>],
     ) -> Self {
         let mut space = Self {
@@ -59,12 +91,14 @@ impl<'a, M: Model> ModelSpace<'a, M> {
             classes: Vec::with_capacity(operations.len()),
             members: Vec::new(),
             reads: Vec::new(),
+            known_from: 0,
             rows: Vec::new(),
             transitions: Map::default(),
             successors: Vec::new(),
             scratch: Vec::new(),
+            cost: ModelCost::default(),
         };
-        space.number(model.initial(key));
+        space.number(initial);
         let mut classes: Map<(&M::Input, Option<&M::Output>), u32> = Map::default();
         for operation in operations {
             let fresh = u32::try_from(space.members.len()).expect("classes are operations");
@@ -99,16 +133,16 @@ impl<'a, M: Model> ModelSpace<'a, M> {
 }
 
 impl<M: Model> Space for ModelSpace<'_, M> {
-    fn initial(&self) -> u32 {
-        0
-    }
-
     fn class(&self, operation: usize) -> u32 {
         self.classes[operation]
     }
 
     fn is_read(&self, class: u32) -> bool {
         self.reads[class as usize]
+    }
+
+    fn may_be_unknown(&self, state: u32) -> bool {
+        state < self.known_from
     }
 
     fn step(&mut self, state: u32, class: u32, next: &mut Vec<u32>) {
@@ -120,7 +154,12 @@ impl<M: Model> Space for ModelSpace<'_, M> {
             Some(known) => known,
             None => self.compute(state, class),
         };
-        next.extend_from_slice(&self.successors[start as usize..end as usize]);
+        if end == SINGLE {
+            next.push(start);
+        } else if start < end {
+            next.extend_from_slice(&self.successors[start as usize..end as usize]);
+            self.cost.reuse((end - start) as usize);
+        }
     }
 
     fn register(&self, _: u32) -> Option<RegisterStep> {
@@ -133,6 +172,10 @@ impl<M: Model> Space for ModelSpace<'_, M> {
             + self.rows.len() * 8
             + self.transitions.len() * 20
     }
+
+    fn charge(&mut self, meter: &mut Meter<'_>) {
+        self.cost.charge(meter);
+    }
 }
 
 impl<M: Model> ModelSpace<'_, M> {
@@ -140,70 +183,72 @@ impl<M: Model> ModelSpace<'_, M> {
         state as usize * self.members.len() + class as usize
     }
 
+    /// Asks the model for the successors of a state, and remembers them.
     fn compute(&mut self, state: u32, class: u32) -> (u32, u32) {
-        let start = u32::try_from(self.successors.len()).expect("memory for 2^32 transitions");
         let operation = self.members[class as usize];
         let mut scratch = std::mem::take(&mut self.scratch);
         let from = &self.states[state as usize];
         self.model.step(from, &operation.input, operation.output(), &mut scratch);
+        self.cost.record(scratch.len());
+        deduplicate(&mut scratch);
+        let position = |count: usize| u32::try_from(count).expect("memory for 2^32 transitions");
+        let start = self.successors.len();
         for after in scratch.drain(..) {
+            self.cost.copy(self.model.state_size(&after));
             let after = self.number(after);
-            if !self.successors[start as usize..].contains(&after) {
-                self.successors.push(after);
+            if after != state && self.reads[class as usize] {
+                self.known_from = self.known_from.max(state + 1);
             }
+            self.successors.push(after);
         }
         self.scratch = scratch;
-        let end = start + u32::try_from(self.successors.len() - start as usize).expect("few");
+        let transition = match self.successors[start..] {
+            [after] => {
+                self.successors.pop();
+                (after, SINGLE)
+            }
+            _ => (position(start), position(self.successors.len())),
+        };
         let place = self.place(state, class);
         if place < ROWS_MAX {
             if self.rows.len() <= place {
                 self.rows.resize((state as usize + 1) * self.members.len(), NOT_COMPUTED);
             }
-            self.rows[place] = (start, end);
+            self.rows[place] = transition;
         } else {
-            self.transitions.insert((state, class), (start, end));
+            if self.transitions.len() == TRANSITIONS_MAX {
+                self.transitions.clear();
+            }
+            self.transitions.insert((state, class), transition);
         }
-        (start, end)
+        transition
     }
 }
 
 /// A register: the state is the value.
 #[derive(Debug)]
 pub(crate) struct RegisterSpace {
-    initial: u32,
+    initial: Vec<u32>,
     classes: Vec<u32>,
     steps: Vec<RegisterStep>,
 }
 
 impl RegisterSpace {
     /// A space in which each operation has its own class. It is quick to create.
-    pub(crate) fn without_classes(view: &RegisterView) -> Self {
+    pub(crate) fn without_classes(view: &RegisterView, initial: &[u32]) -> Self {
         let count = u32::try_from(view.steps.len()).expect("a history is indexed in 31 bits");
-        Self { initial: view.initial, classes: (0..count).collect(), steps: view.steps.clone() }
+        Self { initial: initial.to_vec(), classes: (0..count).collect(), steps: view.steps.clone() }
     }
 
-    pub(crate) fn new(view: &RegisterView) -> Self {
-        let mut numbers: Map<RegisterStep, u32> = Map::default();
-        let mut space = Self {
-            initial: view.initial,
-            classes: Vec::with_capacity(view.steps.len()),
-            steps: Vec::new(),
-        };
-        for step in &view.steps {
-            let fresh = u32::try_from(space.steps.len()).expect("classes are operations");
-            let class = *numbers.entry(*step).or_insert(fresh);
-            if class == fresh {
-                space.steps.push(*step);
-            }
-            space.classes.push(class);
-        }
-        space
+    pub(crate) fn new(view: &RegisterView, initial: &[u32]) -> Self {
+        let (classes, steps) = classify(&view.steps);
+        Self { initial: initial.to_vec(), classes, steps }
     }
 }
 
 impl Space for RegisterSpace {
-    fn initial(&self) -> u32 {
-        self.initial
+    fn initial(&self) -> &[u32] {
+        &self.initial
     }
 
     fn class(&self, operation: usize) -> u32 {
@@ -265,7 +310,7 @@ mod tests {
         let operations: Vec<_> = (0..1_000).map(operation).collect();
         let operations: Vec<_> = operations.iter().collect();
         let (model, mut next) = (Queue::default(), vec![0]);
-        let mut space = ModelSpace::new(&model, &(), &operations);
+        let mut space = ModelSpace::new(&model, model.initial(&()), &operations);
         for class in 0..1_000 {
             let state = next[0];
             next.clear();

@@ -12,8 +12,10 @@
 
 mod assign;
 mod conflict;
+pub(crate) mod initial;
 mod order;
 
+use super::Outcome;
 use super::problem::Problem;
 use crate::{RegisterStep, RegisterView};
 use assign::{Assignment, NONE};
@@ -33,8 +35,19 @@ pub(crate) enum Zones {
     Undecided,
 }
 
-/// Decides `problem`, whose operations have the register steps of `view`.
-pub(crate) fn decide(problem: &Problem, view: &RegisterView) -> Zones {
+impl Zones {
+    /// The verdict, if there is one.
+    pub(crate) fn outcome(self) -> Option<Outcome> {
+        match self {
+            Self::Order(order) => Some(Outcome::Order(order)),
+            Self::Impossible(core) => Some(Outcome::Impossible { core: Some(core), level: None }),
+            Self::Undecided => None,
+        }
+    }
+}
+
+/// Decides `problem`, whose operations have the register steps of `view`, for one initial value.
+fn decide(problem: &Problem, view: &RegisterView) -> Zones {
     let assignment = match Assignment::new(problem, view) {
         Ok(assignment) => assignment,
         Err(Some(conflict)) => return Zones::Impossible(conflict),
@@ -214,7 +227,7 @@ pub(crate) fn writes(step: RegisterStep) -> Option<u32> {
 }
 
 /// The value that a step requires, if any.
-fn sees(step: RegisterStep) -> Option<u32> {
+pub(crate) fn sees(step: RegisterStep) -> Option<u32> {
     match step {
         RegisterStep::Read(value) => Some(value),
         RegisterStep::Swap { from, .. } => Some(from),

@@ -13,6 +13,9 @@ use crate::{RegisterStep, RegisterView, Resource};
 /// No operation, or no node.
 pub(super) const NONE: u32 = u32::MAX;
 
+/// The largest number of failing orders that a search reports.
+pub(super) const FAILURES_MAX: usize = 256;
+
 /// The first states of a search.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Start<'a> {
@@ -163,6 +166,8 @@ impl<S: Space> Local<'_, S> {
             if is_kept && let Some(failures) = &mut failures {
                 self.fail(&run, operation, last, failures);
             }
+            // Few configurations cost no more than the event itself.
+            meter.steps += run.configurations.len() as u64 / 8;
             run.retire(operation, is_kept);
             if run.configurations.is_empty() {
                 return Ok(None);
@@ -183,6 +188,9 @@ impl<S: Space> Local<'_, S> {
             let has = |operation: &u32| configuration.placed.binary_search(operation).is_ok();
             let is_known =
                 |failure: &Failure| (failure.operation, failure.state()) == (operation, state);
+            if failures.len() == FAILURES_MAX {
+                return;
+            }
             if has(&operation) || operation != last && !has(&last) || failures.iter().any(is_known)
             {
                 continue;
@@ -199,14 +207,19 @@ impl<S: Space> Local<'_, S> {
     /// Adds the first configurations. Returns the first event.
     fn enter(&self, kept: &[u32], run: &mut Run) -> usize {
         let Start::AnyValue(view) = self.start else {
-            run.add(self.space.initial(), Vec::new(), NONE, NONE);
+            for &state in self.space.initial() {
+                run.add(state, Vec::new(), NONE, NONE);
+            }
             return 0;
         };
         let problem = self.problem;
         let begin = problem.call[kept[0] as usize];
         let before = problem.call.partition_point(|&call| call < begin);
-        let mut possible = vec![false; view.values as usize];
-        possible[view.initial as usize] = true;
+        // The last entry stands for the values that no operation has.
+        let mut possible = vec![view.initial == RegisterView::UNKNOWN; view.values as usize + 1];
+        if let Some(initial) = possible.get_mut(view.initial as usize) {
+            *initial = true;
+        }
         for index in 0..before {
             if let Some(value) = writes(view.steps[index]) {
                 possible[value as usize] = true;
@@ -261,6 +274,7 @@ impl<S: Space> Local<'_, S> {
         let mut next = Vec::new();
         let mut index = 0;
         while index < run.configurations.len() {
+            self.space.charge(meter);
             meter.check(run.nodes.len() * 64 + self.space.size())?;
             self.read(run, index);
             let Configuration { state, placed, node } = run.configurations[index].clone();
@@ -269,7 +283,7 @@ impl<S: Space> Local<'_, S> {
                 let operation = run.certain[place];
                 let class = self.space.class(operation as usize);
                 if let Err(at) = placed.binary_search(&operation)
-                    && !self.space.is_read(class)
+                    && (!self.space.is_read(class) || self.space.may_be_unknown(state))
                 {
                     meter.step();
                     next.clear();
@@ -315,7 +329,7 @@ impl<S: Space> Local<'_, S> {
             {
                 next.clear();
                 self.space.step(configuration.state, class, &mut next);
-                if !next.is_empty() {
+                if next == [configuration.state] {
                     configuration.placed.insert(at, operation);
                     let node = u32::try_from(run.nodes.len()).expect("memory for 2^32 nodes");
                     run.nodes.push((configuration.node, operation, configuration.state));

@@ -80,9 +80,8 @@ pub(super) fn locate<M: Model>(
             Some(_) => return found,
         };
         // One attempt must leave enough steps for the others.
-        let mut attempt = meter.part(meter.left() / 4);
-        let outcome = decide_prefix(part, returns, length, &mut attempt);
-        meter.steps += attempt.steps;
+        let attempt = |meter: &mut Meter<'_>| decide_prefix(part, returns, length, meter);
+        let outcome = meter.within(meter.left() / 4, attempt);
         match outcome {
             Outcome::Impossible { core, .. } => {
                 found.bad = length;

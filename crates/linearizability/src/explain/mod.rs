@@ -12,12 +12,16 @@ use crate::engine::problem::Problem;
 use crate::engine::space::{ModelSpace, RegisterSpace, Space};
 use crate::engine::{Meter, Outcome};
 use crate::part::{Part, sort_by_time};
+use crate::witness::follow;
 use crate::{Attempt, Budget, Evidence, History, Model, Operation, RegisterView, Violation};
-use local::{Failure, Local, Path, Start};
+use local::{FAILURES_MAX, Failure, Local, Path, Start};
 
 /// The step limit for locating a contradiction. The verdict is known at this point, and the user
 /// waits for the report.
 const LOCATE_STEPS_MAX: u64 = 4_000_000;
+
+/// A long part gets this many steps for each operation instead.
+const LOCATE_STEPS_EACH: u64 = 1_000;
 
 /// The step limit for each way to explain a contradiction.
 const EXPLAIN_STEPS_MAX: u64 = 4_000_000;
@@ -41,7 +45,9 @@ pub(crate) fn locate<M: Model>(
     let returns = locate::returns(part);
     let (core, hint) = match outcome {
         Outcome::Impossible { core: Some(core), .. } => {
-            let is_in = |place| core.contains(place);
+            let mut sorted = core.clone();
+            sorted.sort_unstable();
+            let is_in = |place| sorted.binary_search(place).is_ok();
             (core.clone(), returns.iter().rposition(is_in).map_or(returns.len(), |last| last + 1))
         }
         Outcome::Impossible { core: None, level } => {
@@ -51,7 +57,8 @@ pub(crate) fn locate<M: Model>(
             unreachable!("only contradictions are located")
         }
     };
-    let budget = Budget { steps: budget.steps.min(LOCATE_STEPS_MAX), ..*budget };
+    let steps = LOCATE_STEPS_MAX.max(LOCATE_STEPS_EACH * returns.len() as u64);
+    let budget = Budget { steps: budget.steps.min(steps), ..*budget };
     let position = locate::locate(part, &returns, hint, core, &budget);
     let index = |place: u32| part.indices[place as usize] as usize;
     Violation {
@@ -91,20 +98,25 @@ pub fn explain<M: Model>(
         is_open[place as usize] = false;
     }
     let problem = Problem::with_pending(&part.operations, |place| is_open[place]);
-    let view = model.as_register(&part.key, &part.operations);
+    let longest = states::places(&part, &violation.longest);
+    let case = part.case_of(&longest);
+    let view = part.as_register(case.as_ref());
     // For registers, the engine reports only where the contradiction is.
     let core = if view.is_some() { &[][..] } else { &violation.core };
     let mut core = states::places(&part, core);
     core.sort_unstable();
     let explainer = Explainer {
-        longest: states::places(&part, &violation.longest),
+        longest,
+        case,
         core,
         returns,
         budget: Budget { steps: budget.steps.min(EXPLAIN_STEPS_MAX), ..*budget },
         part: &part,
     };
     let explanation = match view {
-        Some(view) if view.is_local || explainer.returns.len() > SMALL_MAX => {
+        Some(view)
+            if view.is_local && explainer.case.is_none() || explainer.returns.len() > SMALL_MAX =>
+        {
             explainer.show_register(&problem, &view)
         }
         Some(view) => explainer
@@ -137,6 +149,8 @@ struct Explainer<'a, 'b, M: Model> {
     part: &'a Part<'a, M>,
     /// The longest known order before the contradiction.
     longest: Vec<u32>,
+    /// The initial state of that order, if the model splits an unknown one into cases.
+    case: Option<M::State>,
     /// The operations that the engine reported, sorted.
     core: Vec<u32>,
     /// The completed operations up to the last possible culprit, by time of return.
@@ -152,7 +166,11 @@ struct Shown {
 
 impl<M: Model> Explainer<'_, '_, M> {
     fn show_register(&self, problem: &Problem, view: &RegisterView) -> Option<Evidence> {
-        let (space, start) = (RegisterSpace::new(view), Start::AnyValue(view));
+        // The contradiction must hold in all cases.
+        let unknown = || RegisterView { initial: RegisterView::UNKNOWN, ..view.clone() };
+        let unknown = self.case.is_some().then(unknown);
+        let start = Start::AnyValue(unknown.as_ref().unwrap_or(view));
+        let space = RegisterSpace::new(view, &[]);
         let mut local = Local { problem, space, start };
         let shown = self.find(&mut local)?;
         let mut shown = self.confirm(&mut local, shown, RECENT);
@@ -162,25 +180,31 @@ impl<M: Model> Explainer<'_, '_, M> {
             shown.failures.clear();
         }
         let wanted = shown.failures.iter().map(Failure::state).collect();
-        let states = states::of_register(self.part, &self.longest, view, &wanted);
+        let states =
+            states::of_register((self.part, self.case.as_ref()), &self.longest, view, &wanted);
         Some(self.explanation(&shown, true, |state| states.get(&state)))
     }
 
     /// Explains a part that is not a register. It uses a small set of operations if possible, and
     /// otherwise all states to which the operations before the culprit may lead.
     fn show_model(&self, problem: &Problem) -> Option<Evidence> {
-        let space = ModelSpace::new(self.part.model, &self.part.key, &self.part.operations);
+        let space =
+            ModelSpace::new(self.part.model, self.part.initial(None), &self.part.operations);
         let mut local = Local { problem, space, start: Start::Alone };
+        let is_set = || self.part.model.as_set(&self.part.key, &self.part.operations).is_some();
         let mut shown = None;
         if !self.core.is_empty() {
             shown = self.fail(&mut local, self.core.clone());
+        }
+        if let Some(shown) = shown.as_mut().filter(|_| is_set()) {
+            // The empty set says nothing about a read, because the adds of its elements are left out.
+            shown.failures.retain(|failure| !failure.path.operations.is_empty());
         }
         local.start = Start::Initial;
         if shown.is_none() && self.returns.len() <= SMALL_MAX {
             shown = self.find(&mut local);
         }
         let is_sufficient = shown.is_some();
-        let is_set = || self.part.model.as_set(&self.part.key, &self.part.operations).is_some();
         let shown = match shown {
             // The states of a set are large, and its contradictions need no other operations.
             Some(shown) if is_set() => shown,
@@ -235,12 +259,8 @@ impl<M: Model> Explainer<'_, '_, M> {
     fn show_longest(&self) -> Evidence {
         let (model, operations) = (self.part.model, &self.part.operations);
         let mut state = model.initial(&self.part.key);
-        let mut next = Vec::new();
         for &place in &self.longest {
-            let operation = operations[place as usize];
-            next.clear();
-            model.step(&state, &operation.input, operation.output(), &mut next);
-            state = next.pop().unwrap_or(state);
+            follow(model, &mut state, operations[place as usize]);
         }
         let last = *self.returns.last().expect("a violation has a culprit");
         let path = Path { operations: self.longest.clone(), states: vec![0] };
@@ -299,7 +319,7 @@ impl<M: Model> Explainer<'_, '_, M> {
             is_sufficient: is_sufficient && named.len() == shown.kept.len(),
             operations: named.iter().map(index).collect(),
             attempts,
-            is_complete: true,
+            is_complete: shown.failures.len() < FAILURES_MAX,
             concurrent: self.concurrent(culprit),
         }
     }

@@ -1,7 +1,7 @@
 //! The states of a model behind the values of its register.
 
 use super::number;
-use crate::engine::zones::writes;
+use crate::engine::zones::{sees, writes};
 use crate::hash::Map;
 use crate::part::Part;
 use crate::{Model, RegisterView};
@@ -18,12 +18,12 @@ pub(super) fn places<M: Model>(part: &Part<'_, M>, indices: &[usize]) -> Vec<u32
 /// `order` is valid for the model and for its register, so each of its values is a state. Other
 /// values follow by one more operation.
 pub(super) fn of_register<M: Model>(
-    part: &Part<'_, M>,
+    (part, case): (&Part<'_, M>, Option<&M::State>),
     order: &[u32],
     view: &RegisterView,
     wanted: &BTreeSet<u32>,
 ) -> BTreeMap<u32, M::State> {
-    let mut state = part.model.initial(&part.key);
+    let mut state = part.initial(case);
     let mut value = view.initial;
     let mut states = BTreeMap::from([(value, state.clone())]);
     let mut next = Vec::new();
@@ -41,7 +41,8 @@ pub(super) fn of_register<M: Model>(
     }
     states.insert(value, state);
     for (operation, step) in part.operations.iter().zip(&view.steps) {
-        if let Some(value) = writes(*step)
+        // A read can show an unknown initial value.
+        if let Some(value) = writes(*step).or_else(|| sees(*step))
             && wanted.contains(&value)
             && !states.contains_key(&value)
         {

@@ -3,8 +3,9 @@
 use crate::{Model, Operation};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::hash::Hash;
+use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 /// Accounts whose balances are unknown at first. A read returns all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,9 +33,66 @@ pub enum BankInput<V> {
     Read,
 }
 
+/// The state of a [`Bank`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Balances<V> {
+    /// Whether a read has shown the balances. Until then, they are the lowest possible balances of
+    /// the accounts that have paid, and the other accounts may have any balance.
+    is_known: bool,
+    /// The sorted accounts. A search has many states, so they share this list.
+    accounts: Arc<[V]>,
+    amounts: Box<[i64]>,
+}
+
+impl<V> Hash for Balances<V> {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.amounts.hash(hasher);
+    }
+}
+
+impl<V: Clone + Ord> Balances<V> {
+    fn new(is_known: bool, balances: &BTreeMap<V, i64>) -> Self {
+        let accounts = balances.keys().cloned().collect();
+        Self { is_known, accounts, amounts: balances.values().copied().collect() }
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (&V, &i64)> {
+        self.accounts.iter().zip(&self.amounts)
+    }
+
+    fn get(&self, account: &V) -> Option<i64> {
+        self.accounts.binary_search(account).ok().map(|place| self.amounts[place])
+    }
+
+    fn set(&mut self, account: &V, amount: i64) {
+        if let Ok(place) = self.accounts.binary_search(account) {
+            self.amounts[place] = amount;
+            return;
+        }
+        let all = self.iter().chain([(account, &amount)]);
+        *self = Self::new(self.is_known, &all.map(|(it, amount)| (it.clone(), *amount)).collect());
+    }
+
+    /// The balances after a transfer, unless the payer has too little.
+    fn transfer(&self, from: &V, to: &V, amount: i64) -> Option<Self> {
+        let paid = match self.get(from) {
+            balance if self.is_known => balance.unwrap_or(0).saturating_sub(amount),
+            lowest => lowest.map_or(0, |lowest| lowest.saturating_sub(amount).max(0)),
+        };
+        if paid < 0 {
+            return None;
+        }
+        let mut after = self.clone();
+        after.set(from, paid);
+        if let Some(balance) = after.get(to).or_else(|| self.is_known.then_some(0)) {
+            after.set(to, balance.saturating_add(amount));
+        }
+        Some(after)
+    }
+}
+
 impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
-    /// The balances, once they are known.
-    type State = Option<BTreeMap<V, i64>>;
+    type State = Balances<V>;
     type Input = BankInput<V>;
     /// The balances that were read.
     type Output = Option<BTreeMap<V, i64>>;
@@ -43,7 +101,7 @@ impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
     fn key(&self, _: &BankInput<V>) {}
 
     fn initial(&self, (): &()) -> Self::State {
-        None
+        Balances::new(false, &BTreeMap::new())
     }
 
     fn step(
@@ -53,30 +111,26 @@ impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
         output: Option<&Self::Output>,
         next: &mut Vec<Self::State>,
     ) {
-        let read = output.and_then(Option::as_ref);
-        match (input, state) {
-            (BankInput::Read, Some(balances)) => {
-                if read.is_none_or(|read| read == balances) {
-                    next.push(state.clone());
-                }
+        next.extend(match (input, output.and_then(Option::as_ref)) {
+            (BankInput::Transfer { from, to, amount }, _) => state.transfer(from, to, *amount),
+            (BankInput::Read, None) => Some(state.clone()),
+            (BankInput::Read, Some(read)) if state.is_known => {
+                (state.amounts.iter().eq(read.values()) && state.accounts.iter().eq(read.keys()))
+                    .then(|| state.clone())
             }
-            (BankInput::Read, None) => next.push(read.cloned()),
-            (BankInput::Transfer { .. }, None) => next.push(None),
-            (BankInput::Transfer { from, to, amount }, Some(balances)) => {
-                let mut balances = balances.clone();
-                let paid = balances.get(from).copied().unwrap_or(0).saturating_sub(*amount);
-                if paid >= 0 {
-                    balances.insert(from.clone(), paid);
-                    let received = balances.entry(to.clone()).or_insert(0);
-                    *received = received.saturating_add(*amount);
-                    next.push(Some(balances));
-                }
+            (BankInput::Read, Some(read)) => {
+                let fits = |(account, lowest)| read.get(account).is_none_or(|it| it >= lowest);
+                state.iter().all(fits).then(|| Balances::new(true, read))
             }
-        }
+        });
+    }
+
+    fn is_read(&self, input: &BankInput<V>, _: Option<&Self::Output>) -> bool {
+        *input == BankInput::Read
     }
 
     fn state_size(&self, state: &Self::State) -> usize {
-        state.as_ref().map_or(0, |balances| balances.len() * (2 * size_of::<V>() + 24))
+        size_of_val(&state.amounts[..])
     }
 
     fn symptoms(
@@ -85,14 +139,14 @@ impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
         operations: &[&Operation<BankInput<V>, Self::Output>],
         unit: &str,
     ) -> Vec<String> {
-        let read = |operation: &&Operation<_, Self::Output>| {
+        let reads = operations.iter().filter_map(|operation| {
             let balances = operation.output()?.as_ref()?;
-            Some((operation.id, balances.values().sum::<i64>(), balances.clone()))
-        };
-        let reads: Vec<_> = operations.iter().filter_map(read).collect();
+            Some((operation.id, balances.values().map(|it| i128::from(*it)).sum(), balances))
+        });
+        let reads: Vec<(u64, i128, _)> = reads.collect();
         let mut found = Vec::new();
         let total = reads.first().map(|(id, total, _)| (*id, *total));
-        let wrong = |(_, other, _): &&(u64, i64, _)| total.is_some_and(|total| total.1 != *other);
+        let wrong = |(_, other, _): &&(u64, i128, _)| total.is_some_and(|total| total.1 != *other);
         if let (Some((first, before)), Some((id, after, _))) = (total, reads.iter().find(wrong)) {
             let count = reads.iter().filter(wrong).count();
             found.push(format!(
@@ -115,7 +169,7 @@ impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
                 format!("transfer {amount} from {from:?} to {to:?}")
             }
             (BankInput::Read, None) => "read".to_owned(),
-            (BankInput::Read, Some(balances)) => format!("read -> {}", show(balances)),
+            (BankInput::Read, Some(balances)) => format!("read -> {}", show(balances.iter())),
         }
     }
 
@@ -124,18 +178,22 @@ impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
     }
 
     fn describe_state(&self, state: &Self::State) -> String {
-        state.as_ref().map_or_else(|| "unknown balances".to_owned(), show)
+        match (state.is_known, state.accounts.is_empty()) {
+            (true, _) => show(state.iter()),
+            (false, true) => "unknown balances".to_owned(),
+            (false, false) => format!("at least {}", show(state.iter())),
+        }
     }
 
     fn mismatch(&self, state: &Self::State, input: &BankInput<V>, output: &Self::Output) -> String {
-        let (Some(balances), BankInput::Read, Some(read)) = (state, input, output) else {
+        let (true, BankInput::Read, Some(read)) = (state.is_known, input, output) else {
             let words = self.describe(input, Some(output));
             return format!("{words} is impossible with {}", self.describe_state(state));
         };
-        let account = read.iter().find(|(account, balance)| balances.get(account) != Some(balance));
+        let account = read.iter().find(|(account, balance)| state.get(account) != Some(**balance));
         match account {
             Some((account, balance)) => {
-                let expected = balances.get(account).copied().unwrap_or(0);
+                let expected = state.get(account).unwrap_or(0);
                 format!("can't read {balance} from account {account:?}, which has {expected}")
             }
             None => "the read misses an account".to_owned(),
@@ -143,8 +201,8 @@ impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
     }
 }
 
-fn show<V: Debug>(balances: &BTreeMap<V, i64>) -> String {
+fn show<'a, V: Debug + 'a>(balances: impl Iterator<Item = (&'a V, &'a i64)>) -> String {
     let shown: Vec<String> =
-        balances.iter().map(|(account, balance)| format!("{account:?}: {balance}")).collect();
+        balances.map(|(account, balance)| format!("{account:?}: {balance}")).collect();
     shown.join(", ")
 }

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct Counter {
     /// The initial total. `None` if it is unknown.
     pub initial: Option<i64>,
+    /// The lowest value that an unknown initial total can have, if there is a limit.
+    pub initial_min: Option<i64>,
 }
 
 /// The input of a [`Counter`] operation.
@@ -64,15 +66,18 @@ impl Model for Counter {
             (Total::Known(sum), CounterInput::Add(more)) => Total::Known(sum.saturating_add(more)),
         };
         match (after, output.copied().flatten()) {
-            (Total::Changed(_), Some(total)) => next.push(Total::Known(total)),
+            (Total::Changed(sum), Some(total)) => {
+                let is_possible =
+                    self.initial_min.is_none_or(|min| total.saturating_sub(sum) >= min);
+                next.extend(is_possible.then_some(Total::Known(total)));
+            }
             (Total::Known(known), Some(total)) if known != total => {}
             (after, _) => next.push(after),
         }
     }
 
     fn is_read(&self, input: &CounterInput, _: Option<&Option<i64>>) -> bool {
-        // While the initial total is unknown, a read makes it known.
-        *input == CounterInput::Read && self.initial.is_some()
+        *input == CounterInput::Read
     }
 
     fn describe(&self, input: &CounterInput, output: Option<&Option<i64>>) -> String {
@@ -94,7 +99,10 @@ impl Model for Counter {
 
     fn describe_state(&self, state: &Total) -> String {
         match state {
-            Total::Changed(sum) => format!("its first value plus {sum}"),
+            Total::Changed(sum) => match self.initial_min {
+                Some(min) => format!("at least {}", min.saturating_add(*sum)),
+                None => format!("its first value plus {sum}"),
+            },
             Total::Known(total) => total.to_string(),
         }
     }

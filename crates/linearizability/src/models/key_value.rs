@@ -1,19 +1,27 @@
 //! A key-value store with get, put, append, delete and compare-and-swap. Each key is checked alone.
 
+mod unknown;
+
+pub use unknown::UnknownValue;
+
 use crate::hash::Map;
 use crate::{Model, Operation, RegisterView, Symbol, Symbols};
 use std::sync::OnceLock;
 
 /// A key-value store whose keys and values are symbols of one table.
 ///
-/// Keys are absent at first, unless [`KeyValue::with_initial`] or [`KeyValue::set_initial`] says
-/// otherwise. An append creates an absent key.
+/// Keys are absent at first, unless [`KeyValue::with_initial`], [`KeyValue::with_unknown_initial`]
+/// or [`KeyValue::set_initial`] says otherwise. An append creates an absent key.
 #[derive(Debug, Clone)]
 pub struct KeyValue {
     symbols: Symbols,
     initial: KeyValueState,
     /// The initial states of keys that have another one.
     initial_of: Map<Symbol, KeyValueState>,
+    /// The failed writes of each key whose values the key did not start with.
+    failed_writes: Map<Symbol, Vec<KeyValueCall>>,
+    /// The length of the longest symbol. Only appends to an unknown value need it.
+    length_max: OnceLock<usize>,
     /// All symbols in the order of their bytes. Only a search with appends needs it.
     sorted: OnceLock<Vec<Symbol>>,
     /// Whether texts say `read`, `write` and `null`.
@@ -81,14 +89,24 @@ pub enum KeyValueState {
     Prefix(Box<[u8]>),
     /// Any other result of appends. No get can return it, whatever is appended.
     Unseen,
+    /// No operation has shown or replaced the initial value, and that value may be anything.
+    Unknown(Box<UnknownValue>),
 }
 
 impl KeyValue {
     /// A store without keys.
     pub fn new(symbols: Symbols) -> Self {
         let initial = KeyValueState::Absent(Some(0));
-        let (initial_of, sorted) = Default::default();
-        Self { symbols, initial, initial_of, sorted, has_registers: false }
+        let (initial_of, failed_writes, length_max, sorted) = Default::default();
+        Self {
+            symbols,
+            initial,
+            initial_of,
+            failed_writes,
+            length_max,
+            sorted,
+            has_registers: false,
+        }
     }
 
     /// Makes the store describe itself as registers: its strings say `read`, `write` and `null`
@@ -108,6 +126,12 @@ impl KeyValue {
         Self { initial: KeyValueState::Value(initial), ..Self::new(symbols) }
     }
 
+    /// A store in which each key may start with any value, or be absent. A history passes if some
+    /// initial values explain it, and a violation holds for all of them.
+    pub fn with_unknown_initial(symbols: Symbols) -> Self {
+        Self { initial: KeyValueState::Unknown(Box::default()), ..Self::new(symbols) }
+    }
+
     /// The symbols of keys and values.
     pub fn symbols(&self) -> &Symbols {
         &self.symbols
@@ -121,6 +145,7 @@ impl KeyValue {
     /// The symbol of a text. It is created if necessary.
     pub(crate) fn intern(&mut self, text: &[u8]) -> Symbol {
         self.sorted.take();
+        self.length_max.take();
         self.symbols.intern(text)
     }
 
@@ -129,10 +154,54 @@ impl KeyValue {
         self.initial_of.insert(key, state);
     }
 
+    /// The state after an operation on a key whose value is known, if the output is possible.
+    fn step_known(
+        &self,
+        state: &KeyValueState,
+        call: KeyValueCall,
+        output: Option<&KeyValueOutput>,
+    ) -> Option<KeyValueState> {
+        use {KeyValueCall as Call, KeyValueOutput as Output, KeyValueState as State};
+        match (call, output) {
+            (Call::Get, None) => Some(state.clone()),
+            (Call::Get, Some(Output::Value(value))) => {
+                holds(state, Some(*value)).then(|| state.clone())
+            }
+            (Call::Get, Some(Output::Absent)) => holds(state, None).then(|| state.clone()),
+            (Call::Get, Some(Output::AbsentSince(version))) => match state {
+                State::Absent(known) if known.is_none_or(|known| known == *version) => {
+                    Some(State::Absent(Some(*version)))
+                }
+                State::Absent(_)
+                | State::Value(_)
+                | State::Prefix(_)
+                | State::Unseen
+                | State::Unknown(_) => None,
+            },
+            (Call::Put(value), Some(Output::Done) | None) => Some(State::Value(value)),
+            (Call::Append(token), Some(Output::Done) | None) => Some(self.appended(state, token)),
+            (Call::Delete, Some(Output::Done) | None) => Some(State::Absent(None)),
+            (Call::Delete, Some(Output::Deleted(version))) => Some(State::Absent(Some(*version))),
+            (Call::Cas { expected, new }, Some(Output::Swapped) | None) => {
+                holds(state, expected).then_some(State::Value(new))
+            }
+            (Call::Cas { expected, .. }, Some(Output::NotSwapped)) => {
+                (!holds(state, expected)).then(|| state.clone())
+            }
+            (Call::Cas { expected, .. }, Some(Output::Was(value))) => {
+                (*value != expected && holds(state, *value)).then(|| state.clone())
+            }
+            (
+                Call::Get | Call::Put(_) | Call::Append(_) | Call::Delete | Call::Cas { .. },
+                Some(_),
+            ) => None,
+        }
+    }
+
     fn appended(&self, state: &KeyValueState, token: Symbol) -> KeyValueState {
         let before: &[u8] = match state {
             KeyValueState::Absent(_) => return KeyValueState::Value(token),
-            KeyValueState::Unseen => return KeyValueState::Unseen,
+            KeyValueState::Unseen | KeyValueState::Unknown(_) => return KeyValueState::Unseen,
             KeyValueState::Value(value) => self.symbols.bytes(*value),
             KeyValueState::Prefix(bytes) => bytes,
         };
@@ -161,7 +230,9 @@ fn holds(state: &KeyValueState, expected: Option<Symbol>) -> bool {
         (KeyValueState::Value(value), Some(expected)) => *value == expected,
         (KeyValueState::Absent(_), Some(_))
         | (KeyValueState::Value(_), None)
-        | (KeyValueState::Prefix(_) | KeyValueState::Unseen, _) => false,
+        | (KeyValueState::Prefix(_) | KeyValueState::Unseen | KeyValueState::Unknown(_), _) => {
+            false
+        }
     }
 }
 
@@ -186,38 +257,11 @@ impl Model for KeyValue {
         output: Option<&KeyValueOutput>,
         next: &mut Vec<KeyValueState>,
     ) {
-        use {KeyValueCall as Call, KeyValueOutput as Output, KeyValueState as State};
-        let after = match (input.call, output) {
-            (Call::Get, None) => Some(state.clone()),
-            (Call::Get, Some(Output::Value(value))) => {
-                holds(state, Some(*value)).then(|| state.clone())
-            }
-            (Call::Get, Some(Output::Absent)) => holds(state, None).then(|| state.clone()),
-            (Call::Get, Some(Output::AbsentSince(version))) => match state {
-                State::Absent(known) if known.is_none_or(|known| known == *version) => {
-                    Some(State::Absent(Some(*version)))
-                }
-                State::Absent(_) | State::Value(_) | State::Prefix(_) | State::Unseen => None,
-            },
-            (Call::Put(value), Some(Output::Done) | None) => Some(State::Value(value)),
-            (Call::Append(token), Some(Output::Done) | None) => Some(self.appended(state, token)),
-            (Call::Delete, Some(Output::Done) | None) => Some(State::Absent(None)),
-            (Call::Delete, Some(Output::Deleted(version))) => Some(State::Absent(Some(*version))),
-            (Call::Cas { expected, new }, Some(Output::Swapped) | None) => {
-                holds(state, expected).then_some(State::Value(new))
-            }
-            (Call::Cas { expected, .. }, Some(Output::NotSwapped)) => {
-                (!holds(state, expected)).then(|| state.clone())
-            }
-            (Call::Cas { expected, .. }, Some(Output::Was(value))) => {
-                (*value != expected && holds(state, *value)).then(|| state.clone())
-            }
-            (
-                Call::Get | Call::Put(_) | Call::Append(_) | Call::Delete | Call::Cas { .. },
-                Some(_),
-            ) => None,
-        };
-        next.extend(after);
+        next.extend(if let KeyValueState::Unknown(unknown) = state {
+            self.step_unknown(unknown, input, output)
+        } else {
+            self.step_known(state, input.call, output)
+        });
     }
 
     fn is_read(&self, input: &KeyValueInput, output: Option<&KeyValueOutput>) -> bool {
@@ -238,7 +282,34 @@ impl Model for KeyValue {
         key: &Symbol,
         operations: &[&Operation<KeyValueInput, KeyValueOutput>],
     ) -> Option<RegisterView> {
-        super::prefix::view(&self.symbols, &self.initial(key), operations)
+        if self.needs_cases(*key, operations) {
+            return None;
+        }
+        self.as_register_from(&self.initial(key), operations)
+    }
+
+    fn initial_cases(
+        &self,
+        key: &Symbol,
+        operations: &[&Operation<KeyValueInput, KeyValueOutput>],
+    ) -> Vec<KeyValueState> {
+        if self.needs_cases(*key, operations) { self.cases(*key, operations) } else { Vec::new() }
+    }
+
+    fn as_register_from(
+        &self,
+        initial: &KeyValueState,
+        operations: &[&Operation<KeyValueInput, KeyValueOutput>],
+    ) -> Option<RegisterView> {
+        super::prefix::view(&self.symbols, initial, operations)
+    }
+
+    fn state_size(&self, state: &KeyValueState) -> usize {
+        match state {
+            KeyValueState::Absent(_) | KeyValueState::Value(_) | KeyValueState::Unseen => 0,
+            KeyValueState::Prefix(bytes) => bytes.len(),
+            KeyValueState::Unknown(unknown) => size_of::<UnknownValue>() + unknown.suffix().len(),
+        }
     }
 
     fn describe(&self, input: &KeyValueInput, output: Option<&KeyValueOutput>) -> String {
@@ -286,6 +357,10 @@ impl Model for KeyValue {
             KeyValueState::Value(value) => self.symbols.text(*value),
             KeyValueState::Prefix(bytes) => format!("{:?}", String::from_utf8_lossy(bytes)),
             KeyValueState::Unseen => "a value that no operation read".to_owned(),
+            KeyValueState::Unknown(unknown) => match unknown.suffix() {
+                [] => "at its first value".to_owned(),
+                suffix => format!("a value that ends with {:?}", String::from_utf8_lossy(suffix)),
+            },
         }
     }
 
@@ -302,7 +377,9 @@ impl Model for KeyValue {
             let now = match state {
                 KeyValueState::Value(value) => Some(self.symbols.bytes(*value)),
                 KeyValueState::Prefix(bytes) => Some(&bytes[..]),
-                KeyValueState::Absent(_) | KeyValueState::Unseen => None,
+                KeyValueState::Absent(_) | KeyValueState::Unseen | KeyValueState::Unknown(_) => {
+                    None
+                }
             };
             let texts = match (required, now) {
                 (Some(required), Some(now)) => {
@@ -316,6 +393,7 @@ impl Model for KeyValue {
                 KeyValueState::Unseen => {
                     (required, format!("{object}, whose value no operation read"))
                 }
+                KeyValueState::Unknown(_) => (required, format!("{object}, which is {now}")),
                 KeyValueState::Absent(_) | KeyValueState::Value(_) | KeyValueState::Prefix(_) => {
                     (required, format!("{object} {now}"))
                 }

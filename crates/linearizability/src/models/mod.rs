@@ -10,13 +10,15 @@ mod queue;
 mod register;
 mod set;
 mod stack;
-mod symptoms;
+pub(crate) mod symptoms;
 
 pub use bag::{Bag, BagInput};
-pub use bank::{Bank, BankInput};
+pub use bank::{Balances, Bank, BankInput};
 pub use counter::{Counter, CounterInput, Total};
-pub use key_value::{KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState};
-pub use lock::{Lock, LockInput};
+pub use key_value::{
+    KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState, UnknownValue,
+};
+pub use lock::{Holder, Lock, LockInput};
 pub use queue::{Queue, QueueInput};
 pub use register::{
     CasRegister, CasRegisterInput, CasRegisterOutput, Register, RegisterInput, RegisterOutput,

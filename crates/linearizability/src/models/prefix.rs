@@ -24,22 +24,28 @@ pub(crate) fn view(
         matches!(operation.output(), Some(Output::Deleted(_) | Output::AbsentSince(_)))
     });
     let absent = if versioned { None } else { Some(numbers.fresh()) };
-    let mut viewer = Viewer { absent, numbers, tokens: Map::default(), versions: Map::default() };
+    let (tokens, versions) = Default::default();
+    let mut viewer = Viewer { absent, numbers, tokens, versions, has_impossible: false };
     let first = match initial {
         KeyValueState::Value(value) => viewer.value(*value),
-        KeyValueState::Absent(_) if versioned => viewer.version(0),
+        KeyValueState::Absent(version) if versioned => viewer.version((*version)?),
         KeyValueState::Absent(_) => absent?,
-        // No operation reads this value.
+        // No operation reads exactly this value.
         KeyValueState::Prefix(_) | KeyValueState::Unseen => viewer.numbers.fresh(),
+        KeyValueState::Unknown(_) => RegisterView::UNKNOWN,
     };
     let appends = |operation: &&Asked| matches!(operation.input.call, Call::Append(_));
     let is_local = !operations.iter().any(appends);
     if !is_local {
-        Parser::new(symbols, initial, operations)?.parse(&mut viewer, operations)?;
+        Parser::new(symbols, (initial, first), operations)?.parse(&mut viewer, operations)?;
     }
     let steps: Option<Vec<RegisterStep>> =
         operations.iter().map(|operation| viewer.step(operation)).collect();
     let steps = steps?;
+    // An unknown initial value would explain the read that stands for an impossible output.
+    if first == RegisterView::UNKNOWN && viewer.has_impossible {
+        return None;
+    }
     Some(RegisterView { initial: first, values: viewer.numbers.count, steps, is_local })
 }
 
@@ -67,6 +73,8 @@ struct Viewer {
     /// read it.
     tokens: Map<Symbol, Option<(u32, u32)>>,
     versions: Map<u64, u32>,
+    /// Whether an operation has an output that no state allows.
+    has_impossible: bool,
 }
 
 impl Viewer {
@@ -122,7 +130,10 @@ impl Viewer {
             (
                 Call::Get | Call::Put(_) | Call::Append(_) | Call::Delete | Call::Cas { .. },
                 Some(_),
-            ) => RegisterStep::Read(self.numbers.fresh()),
+            ) => {
+                self.has_impossible = true;
+                RegisterStep::Read(self.numbers.fresh())
+            }
         })
     }
 }
@@ -132,6 +143,10 @@ struct Parser<'a> {
     symbols: &'a Symbols,
     /// All written texts in the order of their bytes. None is a prefix of another.
     written: Vec<(&'a [u8], Symbol, bool)>,
+    /// The initial value and its number, unless the key starts without a text that is read.
+    initial: Option<(&'a [u8], u32)>,
+    /// Whether the key can be absent, so that a value can begin with an appended text.
+    may_be_absent: bool,
 }
 
 /// A prefix of the value that is being split.
@@ -143,11 +158,20 @@ struct Node {
 
 impl<'a> Parser<'a> {
     /// `None` unless values can be split in only one way.
-    fn new(symbols: &'a Symbols, initial: &KeyValueState, operations: &[&Asked]) -> Option<Self> {
+    fn new(
+        symbols: &'a Symbols,
+        (state, number): (&'a KeyValueState, u32),
+        operations: &[&Asked],
+    ) -> Option<Self> {
+        let initial = match state {
+            KeyValueState::Value(value) => Some(symbols.bytes(*value)),
+            KeyValueState::Prefix(bytes) => Some(&bytes[..]),
+            KeyValueState::Absent(_) | KeyValueState::Unseen => None,
+            KeyValueState::Unknown(_) => return None,
+        };
+        let may_be_absent = matches!(state, KeyValueState::Absent(_))
+            || operations.iter().any(|operation| operation.input.call == Call::Delete);
         let mut written: Vec<(&[u8], Symbol, bool)> = Vec::with_capacity(operations.len());
-        if let KeyValueState::Value(value) = *initial {
-            written.push((symbols.bytes(value), value, false));
-        }
         for operation in operations {
             let (symbol, appended) = match operation.input.call {
                 Call::Put(value) | Call::Cas { new: value, .. } => (value, false),
@@ -163,7 +187,18 @@ impl<'a> Parser<'a> {
         });
         let empty = written.first().is_some_and(|(bytes, _, _)| bytes.is_empty());
         written.dedup();
-        (!clash && !empty).then_some(Self { symbols, written })
+        // A value must show whether it grew from the initial one or from a written one.
+        let is_confusable = |initial: &[u8]| {
+            written.iter().any(|&(text, _, appended)| {
+                (text.starts_with(initial) || initial.starts_with(text))
+                    && if appended { may_be_absent } else { text != initial }
+            })
+        };
+        if clash || empty || initial.is_some_and(|it| it.is_empty() || is_confusable(it)) {
+            return None;
+        }
+        let initial = initial.map(|text| (text, number));
+        Some(Self { symbols, written, initial, may_be_absent })
     }
 
     /// Finds the old and the new value of each append.
@@ -189,7 +224,8 @@ impl<'a> Parser<'a> {
             let text = self.symbols.bytes(symbol);
             let appended =
                 self.token(text).is_some_and(|(bytes, _, appended)| appended || bytes != text);
-            if !known && appended {
+            let is_grown = self.initial.is_some_and(|(initial, _)| text.starts_with(initial));
+            if !known && (appended || is_grown) {
                 return None;
             }
         }
@@ -205,6 +241,12 @@ impl<'a> Parser<'a> {
 
     /// Splits one value. `path` has its known prefixes.
     fn read(&self, viewer: &mut Viewer, text: &[u8], path: &mut Vec<Node>) -> Option<()> {
+        if let Some((initial, number)) = self.initial
+            && path.is_empty()
+            && text.starts_with(initial)
+        {
+            path.push(Node { length: initial.len(), number });
+        }
         loop {
             let length = path.last().map_or(0, |node| node.length);
             if length == text.len() {
@@ -219,6 +261,8 @@ impl<'a> Parser<'a> {
                 (false, None) => viewer.value(symbol),
                 // A put text cannot follow another one.
                 (false, Some(_)) => return Some(()),
+                // Nothing can have created this value.
+                (true, None) if !self.may_be_absent => return Some(()),
                 (true, before) => {
                     let from = match before {
                         Some(node) => node.number,

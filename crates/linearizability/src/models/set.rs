@@ -86,6 +86,32 @@ impl<V> SetInput<V> {
     }
 }
 
+impl<V: Clone + Ord> SetInput<V> {
+    fn apply(&self, state: &mut BTreeSet<V>) {
+        match self {
+            Self::Add(element) => drop(state.replace(element.clone())),
+            Self::Remove(element) => drop(state.take(element)),
+            Self::Contains(_) | Self::Read => {}
+        }
+    }
+}
+
+/// Whether the operation can return `output` in `state`.
+fn allows<V: Ord>(state: &BTreeSet<V>, input: &SetInput<V>, output: Option<&SetOutput<V>>) -> bool {
+    use {SetInput as Input, SetOutput as Output};
+    match (input, output) {
+        (_, None) | (Input::Add(_) | Input::Remove(_), Some(Output::Done(()))) => true,
+        (Input::Add(element), Some(Output::Is(is_new))) => *is_new != state.contains(element),
+        (Input::Remove(element) | Input::Contains(element), Some(Output::Is(is_there))) => {
+            *is_there == state.contains(element)
+        }
+        (Input::Read, Some(Output::Elements(read))) => {
+            state.len() == read.len() && state.iter().eq(read)
+        }
+        (_, Some(_)) => false,
+    }
+}
+
 impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
     type State = BTreeSet<V>;
     type Input = SetInput<V>;
@@ -108,8 +134,9 @@ impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
         output: Option<&SetOutput<V>>,
         next: &mut Vec<BTreeSet<V>>,
     ) {
-        let mut after = state.clone();
-        if self.advance(&mut after, input, output) == Some(true) {
+        if allows(state, input, output) {
+            let mut after = state.clone();
+            input.apply(&mut after);
             next.push(after);
         }
     }
@@ -120,24 +147,9 @@ impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
         input: &SetInput<V>,
         output: Option<&SetOutput<V>>,
     ) -> Option<bool> {
-        let is = match input {
-            SetInput::Add(element) => state.insert(element.clone()),
-            SetInput::Remove(element) => state.remove(element),
-            SetInput::Contains(element) => state.contains(element),
-            SetInput::Read => {
-                return Some(match output {
-                    None => true,
-                    Some(SetOutput::Elements(read)) => state.iter().eq(read),
-                    Some(SetOutput::Done(()) | SetOutput::Is(_)) => false,
-                });
-            }
-        };
-        Some(match output {
-            None => true,
-            Some(SetOutput::Done(())) => !matches!(input, SetInput::Contains(_)),
-            Some(SetOutput::Is(result)) => *result == is,
-            Some(SetOutput::Elements(_)) => false,
-        })
+        let is_possible = allows(state, input, output);
+        input.apply(state);
+        Some(is_possible)
     }
 
     fn as_set(
@@ -173,9 +185,9 @@ impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
         &self,
         _: &Option<V>,
         operations: &[&Operation<SetInput<V>, SetOutput<V>>],
-        _: &str,
+        unit: &str,
     ) -> Vec<String> {
-        symptoms::of_set(operations)
+        symptoms::of_set(operations, unit)
     }
 
     fn is_read(&self, input: &SetInput<V>, output: Option<&SetOutput<V>>) -> bool {
@@ -257,15 +269,17 @@ impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
             }
             (None, SetOutput::Elements(read)) => {
                 let twice = read.windows(2).find(|pair| pair[0] == pair[1]);
-                let missing = state.iter().find(|element| read.binary_search(element).is_err());
-                let foreign = read.iter().find(|element| !state.contains(element));
-                match (twice, missing, foreign) {
+                let missing = state.iter().filter(|element| read.binary_search(element).is_err());
+                let foreign = read.iter().filter(|element| !state.contains(element));
+                match (twice, missing.clone().count(), foreign.clone().count()) {
                     (Some(pair), _, _) => format!("the read has {:?} twice", pair[0]),
-                    (None, Some(element), _) => format!("the read misses {element:?}"),
-                    (None, None, Some(element)) => {
-                        format!("can't read {element:?}, because the set does not have it")
-                    }
-                    (None, None, None) => "the result is impossible".to_owned(),
+                    (None, 1.., _) => format!("the read misses {}", symptoms::names(missing)),
+                    (None, 0, 0) => "the result is impossible".to_owned(),
+                    (None, 0, count) => format!(
+                        "can't read {}, because the set does not have {}",
+                        symptoms::names(foreign),
+                        if count == 1 { "it" } else { "them" }
+                    ),
                 }
             }
             (None, SetOutput::Done(()) | SetOutput::Is(_)) => {

@@ -1,6 +1,8 @@
 //! A last-in-first-out stack.
 
-use crate::Model;
+use super::queue::{Move, number_steps};
+use super::symptoms;
+use crate::{Model, Operation, QueueStep};
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -26,6 +28,13 @@ pub enum StackInput<V> {
 impl<V> Default for Stack<V> {
     fn default() -> Self {
         Self(PhantomData)
+    }
+}
+
+fn move_of<V>(operation: &Operation<StackInput<V>, Option<V>>) -> Move<'_, V> {
+    match &operation.input {
+        StackInput::Push(value) => Move::new(Some(value), operation),
+        StackInput::Pop => Move::new(None, operation),
     }
 }
 
@@ -55,6 +64,41 @@ impl<V: Clone + Ord + Hash + Debug> Model for Stack<V> {
             }
             StackInput::Pop => {}
         }
+    }
+
+    fn advance(
+        &self,
+        state: &mut Vec<V>,
+        input: &StackInput<V>,
+        output: Option<&Option<V>>,
+    ) -> Option<bool> {
+        Some(match input {
+            StackInput::Push(value) => {
+                state.push(value.clone());
+                true
+            }
+            StackInput::Pop => {
+                let top = state.pop();
+                output.is_none_or(|output| *output == top)
+            }
+        })
+    }
+
+    fn as_stack(
+        &self,
+        (): &(),
+        operations: &[&Operation<StackInput<V>, Option<V>>],
+    ) -> Option<Vec<QueueStep>> {
+        Some(number_steps(operations.iter().map(|operation| move_of(operation))))
+    }
+
+    fn symptoms(
+        &self,
+        (): &(),
+        operations: &[&Operation<StackInput<V>, Option<V>>],
+        _: &str,
+    ) -> Vec<String> {
+        symptoms::of_stack(&operations.iter().map(|it| move_of(it)).collect::<Vec<_>>())
     }
 
     fn is_read(&self, input: &StackInput<V>, output: Option<&Option<V>>) -> bool {

@@ -1,7 +1,8 @@
-//! Names the elements of a set or queue that were lost, duplicated, or came back.
+//! Names the elements of a set, queue or stack that were lost, duplicated, or came back.
 
+use super::queue::Move;
 use crate::hash::Map;
-use crate::{Operation, QueueInput, SetInput, SetOutput};
+use crate::{Operation, SetInput, SetOutput};
 use std::fmt::Debug;
 use std::hash::Hash;
 
@@ -19,23 +20,41 @@ struct Element {
     found: usize,
     last: usize,
     is_twice: bool,
+    /// The first return of a read that has the element.
+    read: i64,
+    /// Whether some operation may remove the element, so that no read needs to have it.
+    is_removed: bool,
 }
 
-/// The elements of a set that are wrong. There are none if elements are removed.
+impl Element {
+    const BLANK: Self = Self {
+        added: i64::MAX,
+        known: i64::MAX,
+        found: 0,
+        last: 0,
+        is_twice: false,
+        read: i64::MAX,
+        is_removed: false,
+    };
+}
+
+/// The elements of a set that are wrong. `unit` is the meaning of operation ids.
 pub(super) fn of_set<V: Ord + Hash + Debug>(
     operations: &[&Operation<SetInput<V>, SetOutput<V>>],
+    unit: &str,
 ) -> Vec<String> {
-    let blank = Element { added: i64::MAX, known: i64::MAX, found: 0, last: 0, is_twice: false };
     let mut elements: Map<&V, Element> = Map::default();
     let mut reads: Vec<(i64, i64, &[V])> = Vec::new();
     for operation in operations {
         match (&operation.input, operation.output()) {
             (SetInput::Add(element), _) => {
-                let element = elements.entry(element).or_insert(blank);
+                let element = elements.entry(element).or_insert(Element::BLANK);
                 element.added = element.added.min(operation.call);
                 element.known = element.known.min(operation.returned());
             }
-            (SetInput::Remove(_), _) => return Vec::new(),
+            (SetInput::Remove(element), _) => {
+                elements.entry(element).or_insert(Element::BLANK).is_removed = true;
+            }
             (SetInput::Read, Some(SetOutput::Elements(read))) => {
                 reads.push((operation.call, operation.returned(), read));
             }
@@ -44,8 +63,9 @@ pub(super) fn of_set<V: Ord + Hash + Debug>(
     }
     for (_, returned, read) in &reads {
         for (place, element) in read.iter().enumerate() {
-            let known = elements.entry(element).or_insert(blank);
+            let known = elements.entry(element).or_insert(Element::BLANK);
             known.known = known.known.min(*returned);
+            known.read = known.read.min(*returned);
             known.is_twice |= place > 0 && read[place - 1] == *element;
         }
     }
@@ -60,13 +80,15 @@ pub(super) fn of_set<V: Ord + Hash + Debug>(
             }
         }
     }
+    let crossed = crossed_reads(operations, |it| elements[it].is_removed, unit);
     let mut named: Vec<(&V, Element)> = elements.into_iter().collect();
     named.sort_by_key(|(element, _)| *element);
     // The reads are sorted by call.
     let expected =
         |element: &Element| reads.len() - reads.partition_point(|read| read.0 <= element.known);
-    let is_missing =
-        |element: &Element| element.added < i64::MAX && element.found < expected(element);
+    let is_missing = |element: &Element| {
+        element.added < i64::MAX && !element.is_removed && element.found < expected(element)
+    };
     let is_back = |element: &Element| element.found > 0 && element.last + 1 == reads.len();
     let line = |title: &str, is_in: &dyn Fn(&Element) -> bool| {
         let members = named.iter().filter(|(_, element)| is_in(element));
@@ -76,41 +98,117 @@ pub(super) fn of_set<V: Ord + Hash + Debug>(
         line("lost", &|it| is_missing(it) && !is_back(it)),
         line("missing in a read, and back later", &|it| is_missing(it) && is_back(it)),
         line("twice in a read", &|it| it.is_twice),
-        line("read, but never added", &|it| it.added == i64::MAX),
+        line("read, but never added", &|it| it.read < i64::MAX && it.added == i64::MAX),
+        line("read before it was added", &|it| it.read < it.added && it.added < i64::MAX),
     ];
-    lines.into_iter().flatten().collect()
+    let lines: Vec<String> = lines.into_iter().flatten().collect();
+    if lines.is_empty() { crossed.into_iter().collect() } else { lines }
+}
+
+/// Two reads of which each has an element that the other lacks, and that is never removed.
+fn crossed_reads<V: Ord + Debug>(
+    operations: &[&Operation<SetInput<V>, SetOutput<V>>],
+    is_removed: impl Fn(&V) -> bool,
+    unit: &str,
+) -> Option<String> {
+    let mut reads: Vec<(u64, Vec<&V>)> = Vec::new();
+    for operation in operations {
+        if let (SetInput::Read, Some(SetOutput::Elements(read))) =
+            (&operation.input, operation.output())
+        {
+            reads.push((operation.id, read.iter().filter(|it| !is_removed(it)).collect()));
+        }
+    }
+    reads.sort_by_key(|(_, read)| read.len());
+    reads.windows(2).find_map(|pair| {
+        let only = |side: usize| {
+            pair[side].1.iter().filter(move |it| pair[1 - side].1.binary_search(it).is_err())
+        };
+        only(0).next()?;
+        Some(format!(
+            "two reads disagree: only {unit} {} has {}, and only {unit} {} has {}",
+            pair[0].0,
+            names(only(0)),
+            pair[1].0,
+            names(only(1)),
+        ))
+    })
+}
+
+/// How often a value of a queue or a stack was added and removed.
+#[derive(Debug, Clone, Copy, Default)]
+struct Count {
+    /// The number of operations that may have added the value.
+    added: usize,
+    removed: usize,
+    /// The number of copies that some later operation shows to be gone.
+    gone: usize,
 }
 
 /// The elements of a queue that are wrong.
-pub(super) fn of_queue<V: Ord + Hash + Debug>(
-    operations: &[&Operation<QueueInput<V>, Option<V>>],
+pub(super) fn of_queue<V: Ord + Hash + Debug>(moves: &[Move<'_, V>]) -> Vec<String> {
+    of_moves(moves, true, ["dequeued", "enqueued"])
+}
+
+/// The elements of a stack that are wrong.
+pub(super) fn of_stack<V: Ord + Hash + Debug>(moves: &[Move<'_, V>]) -> Vec<String> {
+    of_moves(moves, false, ["popped", "pushed"])
+}
+
+fn of_moves<V: Ord + Hash + Debug>(
+    moves: &[Move<'_, V>],
+    is_queue: bool,
+    [removed, added]: [&str; 2],
 ) -> Vec<String> {
-    // The numbers of possible enqueues and of dequeues.
-    let mut counts: Map<&V, (usize, usize)> = Map::default();
-    for operation in operations {
-        match (&operation.input, operation.output()) {
-            (QueueInput::Enqueue(value), _) => counts.entry(value).or_default().0 += 1,
-            (QueueInput::Dequeue, Some(Some(value))) => counts.entry(value).or_default().1 += 1,
-            (QueueInput::Dequeue, _) => {}
+    let mut counts: Map<&V, Count> = Map::default();
+    for it in moves {
+        match (it.added, it.output) {
+            (Some(value), _) => counts.entry(value).or_default().added += 1,
+            (None, Some(Some(value))) => counts.entry(value).or_default().removed += 1,
+            (None, _) => {}
         }
     }
-    let mut named: Vec<(&V, (usize, usize))> = counts.into_iter().collect();
-    named.sort_unstable();
-    let twice = named.iter().filter(|(_, (before, after))| *before > 0 && after > before);
-    let foreign = named.iter().filter(|(_, (before, _))| *before == 0);
+    // Earlier values are gone if nothing was found, or if a queue returned a later value.
+    let shows_gone = |it: &&Move<'_, V>| match it.added {
+        Some(value) => is_queue && counts[value].removed >= counts[value].added,
+        None => matches!(it.output, Some(None)),
+    };
+    let gone_before = moves.iter().filter(shows_gone).map(|it| it.call).max().unwrap_or(i64::MIN);
+    for value in moves.iter().filter(|it| it.returned < gone_before).filter_map(|it| it.added) {
+        counts.entry(value).or_default().gone += 1;
+    }
+    let mut named: Vec<(&V, Count)> = counts.into_iter().collect();
+    named.sort_unstable_by_key(|(value, _)| *value);
+    let line = |title: &str, is_in: fn(&Count) -> bool| {
+        list(title, named.iter().filter(|(_, count)| is_in(count)).map(|(value, _)| *value))
+    };
+    let lost: usize = named.iter().map(|(_, it)| it.gone.saturating_sub(it.removed)).sum();
+    let unknown = moves.iter().filter(|it| it.added.is_none() && it.output.is_none()).count();
+    let title = match unknown {
+        0 => "lost".to_owned(),
+        _ => format!("lost, except for at most {unknown} that were {removed} without an answer"),
+    };
     let lines = [
-        list("dequeued more often than enqueued", twice.map(|(value, _)| *value)),
-        list("dequeued, but never enqueued", foreign.map(|(value, _)| *value)),
+        line(&title, |it| it.gone > it.removed).filter(|_| lost > unknown),
+        line(&format!("{removed} more often than {added}"), |it| {
+            it.added > 0 && it.removed > it.added
+        }),
+        line(&format!("{removed}, but never {added}"), |it| it.added == 0),
     ];
     lines.into_iter().flatten().collect()
 }
 
 fn list<'a, V: Debug + 'a>(title: &str, values: impl Iterator<Item = &'a V>) -> Option<String> {
-    let values: Vec<String> = values.map(|value| format!("{value:?}")).collect();
-    let shown = values.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    match values.len() {
-        0 => None,
-        1..=NAMED => Some(format!("{title}: {shown}")),
-        count => Some(format!("{title}: {count} elements, among them {shown}")),
+    let mut values = values.peekable();
+    values.peek()?;
+    Some(format!("{title}: {}", names(values)))
+}
+
+/// Names the first values, and counts the others.
+pub(crate) fn names<V: Debug>(mut values: impl Iterator<Item = V>) -> String {
+    let shown: Vec<String> = values.by_ref().take(NAMED).map(|it| format!("{it:?}")).collect();
+    match values.count() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
     }
 }

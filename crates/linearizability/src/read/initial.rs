@@ -132,7 +132,10 @@ fn candidates(symbols: &Symbols, operations: &[&Access]) -> Vec<KeyValueState> {
     // Only the first state can have a value that no operation writes.
     let is_foreign = |state: &KeyValueState| match state {
         KeyValueState::Value(value) => !written.contains(value),
-        KeyValueState::Absent(_) | KeyValueState::Prefix(_) | KeyValueState::Unseen => false,
+        KeyValueState::Absent(_)
+        | KeyValueState::Prefix(_)
+        | KeyValueState::Unseen
+        | KeyValueState::Unknown(_) => false,
     };
     states.sort_by_key(|state| !is_foreign(state));
     states
@@ -191,7 +194,9 @@ fn writes(symbols: &Symbols, call: KeyValueCall, state: &KeyValueState) -> bool 
     let text = match state {
         KeyValueState::Value(value) => symbols.bytes(*value),
         KeyValueState::Prefix(text) => text,
-        KeyValueState::Absent(_) | KeyValueState::Unseen => return false,
+        KeyValueState::Absent(_) | KeyValueState::Unseen | KeyValueState::Unknown(_) => {
+            return false;
+        }
     };
     match call {
         KeyValueCall::Put(value) | KeyValueCall::Cas { new: value, .. } => {

@@ -75,12 +75,28 @@ macro_rules! one_of {
                             Some(ObjectOutput::$name(output)) => Some(output),
                             _ => None,
                         };
-                        if let Some(is_possible) = model.advance(state, action, output) {
-                            return Some(is_possible);
-                        }
-                        let mut next = Vec::new();
-                        model.step(state, action, output, &mut next);
-                        Some(next.pop().map(|next| *state = next).is_some())
+                        model.advance(state, action, output)
+                    })*
+                    _ => unreachable!("{MIXED}"),
+                }
+            }
+
+            fn step_of(
+                &self,
+                state: &ObjectState,
+                action: &Action,
+                output: Option<&ObjectOutput>,
+                next: &mut Vec<ObjectState>,
+            ) {
+                match (self, state, action) {
+                    $((Self::$name(model), ObjectState::$name(state), Action::$name(action)) => {
+                        let output = match output {
+                            Some(ObjectOutput::$name(output)) => Some(output),
+                            _ => None,
+                        };
+                        let mut states = Vec::new();
+                        model.step(state, action, output, &mut states);
+                        next.extend(states.into_iter().map(ObjectState::$name));
                     })*
                     _ => unreachable!("{MIXED}"),
                 }
@@ -225,6 +241,7 @@ macro_rules! view {
 
 view!(AsRegister, as_register, Option<RegisterView>);
 view!(AsQueue, as_queue, Option<Vec<QueueStep>>);
+view!(AsStack, as_stack, Option<Vec<QueueStep>>);
 view!(AsSet, as_set, Option<Vec<SetStep>>);
 
 /// The symptoms with a name for operation ids.
@@ -262,10 +279,7 @@ impl Model for Object {
         output: Option<&ObjectOutput>,
         next: &mut Vec<ObjectState>,
     ) {
-        let mut after = state.clone();
-        if self.advance_in_place(&mut after, &input.1, output) == Some(true) {
-            next.push(after);
-        }
+        self.step_of(state, &input.1, output, next);
     }
 
     fn advance(
@@ -286,15 +300,21 @@ impl Model for Object {
         key: &Self::Key,
         operations: &[&ObjectOperation],
     ) -> Option<RegisterView> {
-        self.view(&key.1, operations, AsRegister)
+        // A view copies all operations, so only the models that have one are asked.
+        let has_view = matches!(self, Self::Lock(_)) || matches!(key.1, ObjectKey::Set(Some(_)));
+        has_view.then(|| self.view(&key.1, operations, AsRegister))?
     }
 
     fn as_queue(&self, key: &Self::Key, operations: &[&ObjectOperation]) -> Option<Vec<QueueStep>> {
-        self.view(&key.1, operations, AsQueue)
+        matches!(self, Self::Queue(_)).then(|| self.view(&key.1, operations, AsQueue))?
+    }
+
+    fn as_stack(&self, key: &Self::Key, operations: &[&ObjectOperation]) -> Option<Vec<QueueStep>> {
+        matches!(self, Self::Stack(_)).then(|| self.view(&key.1, operations, AsStack))?
     }
 
     fn as_set(&self, key: &Self::Key, operations: &[&ObjectOperation]) -> Option<Vec<SetStep>> {
-        self.view(&key.1, operations, AsSet)
+        matches!(self, Self::Set(_)).then(|| self.view(&key.1, operations, AsSet))?
     }
 
     fn symptoms(

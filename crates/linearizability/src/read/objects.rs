@@ -180,7 +180,7 @@ impl<'a> Reader<'a> {
             ModelName::Counter => {
                 let history = self.counter()?;
                 let initial = first_total(&history, initial, notes)?;
-                ("a counter", Object::Counter(Counter { initial }), history)
+                ("a counter", Object::Counter(Counter { initial, ..Counter::default() }), history)
             }
             ModelName::Bank => {
                 notes.push("the first read shows what was in the accounts".to_owned());

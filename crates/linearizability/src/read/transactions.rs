@@ -133,7 +133,7 @@ fn finish(
             history.set_initial(value.map_err(|kind| ReadError { line: 1, kind })?.number());
         }
         Initial::Unknown => {
-            let found = history.assume_initial().into_iter().map(|(key, values)| {
+            let found = history.set_initial_unknown().into_iter().map(|(key, values)| {
                 let values: Vec<String> = values.into_iter().map(|it| names.value(it)).collect();
                 format!("{} = {}", names.key(key), super::shorten(&values.join(" ")))
             });

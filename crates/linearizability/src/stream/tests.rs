@@ -1,7 +1,7 @@
 //! Compares the streaming verifier with checks of whole histories.
 
 use super::*;
-use crate::check::replay;
+use crate::witness::{Pending, replay};
 use crate::{
     Budget, CasRegister, CasRegisterInput, CasRegisterOutput, History, Recorder, Verdict, check,
 };
@@ -187,7 +187,7 @@ fn run_both(operations: &[TestOperation]) -> Verdicts {
         }
     }
     let history = recorder.finish();
-    let whole = replay(&MODEL, &history, order).map(drop);
+    let whole = replay(&MODEL, &history, order, Pending::MayFail, &Budget::default()).map(drop);
     Verdicts { stream: stream.finish(), whole, history }
 }
 

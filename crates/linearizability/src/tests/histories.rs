@@ -1,13 +1,14 @@
 //! Random small histories: mostly correct ones, sometimes with an error.
 
+use crate::delivery::Request;
 use crate::{
-    CasRegisterInput, CasRegisterOutput, Completion, History, KeyValueCall, KeyValueInput,
-    KeyValueOutput, LockInput, Model, Operation, QueueInput, Recorder, RegisterInput,
-    RegisterOutput, SetInput, SetOutput, Symbol, Symbols,
+    BankInput, CasRegisterInput, CasRegisterOutput, Completion, CounterInput, History,
+    KeyValueCall, KeyValueInput, KeyValueOutput, LockInput, Model, Operation, QueueInput, Recorder,
+    RegisterInput, RegisterOutput, SetInput, SetOutput, StackInput, Symbol, Symbols,
 };
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use test_effort::quick_or_full;
 
 /// The number of histories for each model.
@@ -239,9 +240,25 @@ impl Draw {
     }
 
     pub(crate) fn key_value(&mut self) -> (Symbols, History<KeyValueInput, KeyValueOutput>) {
+        let keys = 1 + usize::from(self.chance(20));
+        self.store(keys, None)
+    }
+
+    /// A store with one key, which may have a value of an earlier run.
+    pub(crate) fn used_key_value(&mut self) -> (Symbols, History<KeyValueInput, KeyValueOutput>) {
+        let values = [None, None, Some("a"), Some("ab"), Some("2;"), Some("1;3;"), Some("old")];
+        let value = values[self.index(values.len())];
+        self.store(1, value)
+    }
+
+    fn store(
+        &mut self,
+        keys: usize,
+        initial: Option<&str>,
+    ) -> (Symbols, History<KeyValueInput, KeyValueOutput>) {
         let mut symbols = Symbols::new();
-        let keys = [symbols.intern(b"k"), symbols.intern(b"l")];
-        let keys = &keys[..1 + usize::from(self.chance(20))];
+        let keys = &[symbols.intern(b"k"), symbols.intern(b"l")][..keys];
+        let state = (initial.unwrap_or_default().into(), initial.is_none(), 0);
         let mut service = Service {
             kinds: [2, 3, 5, 5][self.index(4)],
             unique: self.chance(60),
@@ -249,7 +266,7 @@ impl Draw {
             versions: self.chance(30),
             fresh: 0,
             version: 0,
-            states: [const { (Vec::new(), true, 0) }; 2],
+            states: [state.clone(), state],
         };
         let symbols = std::cell::RefCell::new(symbols);
         let history = self.history(
@@ -281,11 +298,91 @@ impl Draw {
         )
     }
 
-    pub(crate) fn lock(&mut self) -> History<LockInput<u64>, Option<bool>> {
+    pub(crate) fn stack(&mut self) -> History<StackInput<u64>, Option<u64>> {
+        let (unique, mut fresh, mut state) = (self.chance(80), 0, Vec::new());
+        self.history(
+            |draw| {
+                if draw.chance(if state.is_empty() { 20 } else { 55 }) {
+                    return (StackInput::Pop, state.pop());
+                }
+                let value = draw.value(unique, &mut fresh);
+                state.push(value);
+                (StackInput::Push(value), None)
+            },
+            |draw, input| Some(draw.below(4)).filter(|&it| it > 0 && *input == StackInput::Pop),
+        )
+    }
+
+    /// A queue that delivers its elements in any order, and sometimes twice.
+    pub(crate) fn unordered_queue(&mut self) -> History<Request<u64>, Vec<u64>> {
+        let (unique, mut fresh, mut state) = (self.chance(50), 0, Vec::new());
+        self.history(
+            |draw| match draw.below(8) {
+                0 | 1 => (Request::Drain, std::mem::take(&mut state)),
+                2 | 3 if !state.is_empty() => {
+                    let place = draw.index(state.len());
+                    let value = if draw.chance(20) { state[place] } else { state.remove(place) };
+                    (Request::Dequeue, vec![value])
+                }
+                _ => {
+                    let value = draw.value(unique, &mut fresh);
+                    state.extend(draw.chance(80).then_some(value));
+                    (Request::Enqueue(value), Vec::new())
+                }
+            },
+            |draw, input| match input {
+                Request::Enqueue(_) => Vec::new(),
+                Request::Dequeue | Request::Drain => {
+                    (0..draw.below(2)).map(|_| draw.below(3)).collect()
+                }
+            },
+        )
+    }
+
+    pub(crate) fn counter(&mut self) -> History<CounterInput, Option<i64>> {
+        let mut total = self.below(3).cast_signed();
+        self.history(
+            |draw| match draw.below(10) {
+                0 => {
+                    total = draw.below(3).cast_signed();
+                    (CounterInput::Write(total), None)
+                }
+                1..5 => {
+                    let amount = [1, 1, 2, -1][draw.index(4)];
+                    total += amount;
+                    (CounterInput::Add(amount), draw.chance(20).then_some(total))
+                }
+                _ => (CounterInput::Read, Some(total)),
+            },
+            |draw, _| Some(draw.below(5).cast_signed()),
+        )
+    }
+
+    /// Transfers between the accounts 0 and 1. A few of them overdraw an account.
+    pub(crate) fn bank(&mut self) -> History<BankInput<usize>, Option<BTreeMap<usize, i64>>> {
+        let mut balances = [2, 2];
+        self.history(
+            |draw| {
+                let (from, amount) = (draw.index(2), 1 + draw.below(2).cast_signed());
+                if draw.chance(if balances[from] < amount { 80 } else { 40 }) {
+                    return (BankInput::Read, Some((0..).zip(balances).collect()));
+                }
+                balances[from] -= amount;
+                balances[1 - from] += amount;
+                (BankInput::Transfer { from, to: 1 - from, amount }, None)
+            },
+            |draw, input| {
+                let first = draw.below(6).cast_signed();
+                (*input == BankInput::Read).then(|| [(0, first), (1, 4 - first)].into())
+            },
+        )
+    }
+
+    pub(crate) fn lock(&mut self, clients: u64) -> History<LockInput<u64>, Option<bool>> {
         let mut state = None;
         self.history(
             |draw| {
-                let client = draw.below(3);
+                let client = draw.below(clients);
                 let (input, from, to) = match draw.chance(50) {
                     true => (LockInput::Acquire(client), None, Some(client)),
                     false => (LockInput::Release(client), Some(client), None),

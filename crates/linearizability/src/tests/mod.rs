@@ -4,15 +4,19 @@
 //! them.
 
 mod brute_force;
+mod budgets;
 mod explanations;
-mod histories;
+pub(crate) mod histories;
+mod symptoms;
+mod unknown_initial;
 
 use crate::check::check_by;
 use crate::part::Engine;
 use crate::{
     Budget, CasRegister, Completion, Evidence, History, KeyValue, KeyValueCall, KeyValueInput,
-    KeyValueOutput, Lock, Model, Operation, Options, Queue, QueueInput, Recorder, Register, Set,
-    SetInput, SetOutput, Symbols, Verdict, Violation, check, explain, verify,
+    KeyValueOutput, Lock, LockInput, Model, Operation, Options, Queue, QueueInput, Recorder,
+    Register, Set, SetInput, SetOutput, Stack, StackInput, Symbols, Verdict, Violation, check,
+    explain, verify,
 };
 use brute_force::{contradict, is_linearizable};
 use histories::Draw;
@@ -140,6 +144,13 @@ fn queue() {
     run(agree, "queue");
 }
 
+#[test]
+fn stack() {
+    run(|draw| assert_agreement(&Stack::default(), &draw.stack()), "stack");
+    let idle = (StackInput::Pop, None);
+    run(|draw| assert_long(&Stack::default(), &draw.stack(), &idle), "long stack");
+}
+
 /// Compares the engines for long parts with brute force. The history is long because of operations
 /// before it that never change the state. Brute force can leave them out.
 fn assert_long<M: Model>(
@@ -234,8 +245,22 @@ fn touching_operations_of_a_process_are_in_order() {
 
 #[test]
 fn lock() {
-    let agree = |draw: &mut Draw| assert_agreement(&Lock::default(), &draw.lock());
+    let agree = |draw: &mut Draw| assert_agreement(&Lock::default(), &draw.lock(3));
     run(agree, "lock");
+    // Different names must not matter, so the same history with one name has the same verdict.
+    let agree = |draw: &mut Draw| {
+        let history = draw.lock(1);
+        let mut operations = history.operations().to_vec();
+        for operation in &mut operations {
+            let (LockInput::Acquire(name) | LockInput::Release(name)) = &mut operation.input;
+            *name = operation.id;
+        }
+        let renamed = History::from_operations(operations).unwrap();
+        let agreed = assert_agreement(&Lock::without_holders(), &renamed);
+        assert_eq!(agreed, is_linearizable(&Lock::default(), &history));
+        agreed
+    };
+    run(agree, "lock without holders");
 }
 
 #[test]

@@ -14,7 +14,7 @@ pub struct Anomaly {
     pub(super) cause: Cause,
     /// The steps that the anomaly quotes, and the transactions that it names.
     pub(super) steps: Vec<u32>,
-    transactions: Vec<u32>,
+    pub(super) transactions: Vec<u32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

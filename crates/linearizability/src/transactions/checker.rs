@@ -6,6 +6,7 @@ use super::evidence::Evidence;
 use super::facts::{Facts, Sources};
 use super::graph::{Graph, Moments};
 use super::history::History;
+use super::initial::Choice;
 use super::levels::Level;
 use super::proof::Scope;
 use super::prover::prove;
@@ -20,6 +21,9 @@ use std::collections::BTreeMap;
 
 /// If a value has more writers than this, the times say more than the reads.
 const CANDIDATES_MAX: usize = 16;
+
+/// The units of work for each access of a history that is checked with other first values.
+const TRIAL_UNITS: usize = 32;
 
 /// Whether a history satisfies a level.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,8 +90,11 @@ pub struct Checker<'a> {
     work: RefCell<Work<'a>>,
     guess: OnceCell<Vec<[i64; 2]>>,
     replay: OnceCell<Replay>,
-    /// Whether levels hold, as far as it is known.
+    /// Whether levels hold, as far as it is known. Here each read of an open key may have any of
+    /// the key's first values.
     known: RefCell<BTreeMap<Level, bool>>,
+    /// Whether levels hold with one first value for each key, if the history has open keys.
+    settled: Option<RefCell<BTreeMap<Level, bool>>>,
 }
 
 impl<'a> Checker<'a> {
@@ -100,7 +107,8 @@ impl<'a> Checker<'a> {
     pub fn with_budget(history: &'a History, budget: Budget<'a>) -> Self {
         let (guess, replay, known) = Default::default();
         let (facts, work) = (Facts::new(history, false), RefCell::new(Work::new(budget)));
-        Self { history, facts, work, guess, replay, known }
+        let settled = history.has_open_keys().then(RefCell::default);
+        Self { history, facts, work, guess, replay, known, settled }
     }
 
     /// Lets each search for other levels and further anomalies use the whole budget. Otherwise, it
@@ -163,7 +171,8 @@ impl<'a> Checker<'a> {
             None => self.verdict(asked),
         };
         let levels = Level::ALL.into_iter().filter(|it| level.implies(*it));
-        let levels = levels.map(|it| (it, self.implied(it))).collect();
+        let known = self.settled.as_ref().unwrap_or(&self.known).borrow();
+        let levels = levels.map(|it| (it, implied(&known, it))).collect();
         Survey { verdict, levels, anomalies, is_complete: !work.was_cut }
     }
 
@@ -186,16 +195,29 @@ impl<'a> Checker<'a> {
         })
     }
 
-    /// What follows for a level from the verdicts so far.
-    fn implied(&self, level: Level) -> Option<bool> {
-        let decides = |(other, holds): (&Level, &bool)| {
-            if *holds { other.implies(level) } else { level.implies(*other) }.then_some(*holds)
-        };
-        self.known.borrow().iter().find_map(decides)
+    /// Decides a level for the best first values.
+    fn decide(&self, level: Level, work: &mut Work<'_>) -> Found {
+        let Some(settled) = &self.settled else { return self.decide_open(level, work) };
+        if implied(&settled.borrow(), level) == Some(true) {
+            return Ok(Vec::new());
+        }
+        let work = RefCell::new(work);
+        let mut check = |trial: &History| try_history(trial, level, &mut work.borrow_mut());
+        let mut choice = Choice::new(self.history, &mut check);
+        let mut found = Vec::new();
+        if let Some(involved) = choice.try_likely()? {
+            found = self.decide_open(level, &mut work.borrow_mut())?;
+            if found.is_empty() && !choice.search(involved.clone())? {
+                found.push(Anomaly::new(self.history, level, Cause::Search(involved)));
+            }
+        }
+        settled.borrow_mut().insert(level, found.is_empty());
+        Ok(found)
     }
 
-    fn decide(&self, level: Level, work: &mut Work<'_>) -> Found {
-        if self.implied(level) == Some(true) {
+    /// Decides a level as if each read of an open key could have any of its first values.
+    fn decide_open(&self, level: Level, work: &mut Work<'_>) -> Found {
+        if implied(&self.known.borrow(), level) == Some(true) {
             return Ok(Vec::new());
         }
         work.check_stop()?;
@@ -271,7 +293,7 @@ impl<'a> Checker<'a> {
     fn is_stronger(&self, level: Level, work: &mut Work<'_>) -> bool {
         let is_possible = |it: &Level| self.history.has_times() || !it.needs_times();
         let Some(level) = level.stronger().filter(is_possible) else { return false };
-        if let Some(holds) = self.implied(level) {
+        if let Some(holds) = implied(&self.known.borrow(), level) {
             return holds;
         }
         if !self.facts.wrong.is_empty() || self.facts.repeated.is_some() {
@@ -362,4 +384,27 @@ impl<'a> Checker<'a> {
         };
         rules.iter().flat_map(of_rule).collect()
     }
+}
+
+/// What follows for a level from the verdicts so far.
+fn implied(known: &BTreeMap<Level, bool>, level: Level) -> Option<bool> {
+    let decides = |(other, holds): (&Level, &bool)| {
+        if *holds { other.implies(level) } else { level.implies(*other) }.then_some(*holds)
+    };
+    known.iter().find_map(decides)
+}
+
+/// Checks a history with certain first values. Returns the transactions of a violation, and spends
+/// nothing on its proof.
+fn try_history(
+    history: &History,
+    level: Level,
+    work: &mut Work<'_>,
+) -> Result<Option<Vec<u32>>, Doubt> {
+    work.check()?;
+    work.add(history.steps.len() * TRIAL_UNITS);
+    let before = (std::mem::replace(&mut work.effort, Effort::None), work.was_cut);
+    let found = Checker::new(history).decide_open(level, work);
+    (work.effort, work.was_cut) = before;
+    Ok(found?.first().map(|anomaly| anomaly.transactions.clone()))
 }

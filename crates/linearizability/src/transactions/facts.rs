@@ -236,7 +236,7 @@ impl Analysis<'_> {
 
     fn read_register(&mut self, step: u32, value: Option<u64>) -> Result<(), Wrong> {
         let Step { transaction: reader, key, .. } = self.history.step(step);
-        let is_initial = self.history.keys[key as usize].initial == value.as_slice();
+        let is_initial = self.history.keys[key as usize].may_start_with(value);
         let mut read = Read { step, reader, key, writer: NONE, extent: 0 };
         let Some((value, &last)) = value.and_then(|it| Some((it, self.writes.get(&(key, it))?)))
         else {

@@ -131,8 +131,25 @@ pub(super) struct Key {
     pub(super) is_list: bool,
     /// The elements or the value before the history.
     pub(super) initial: Vec<u64>,
+    /// The possible first values of a register that has several, the most likely one first.
+    pub(super) open: Vec<u64>,
+    /// The same values in ascending order.
+    pub(super) open_sorted: Vec<u64>,
     /// The lists that all reads are prefixes of. A correct store needs only one.
     pub(super) lists: Vec<u32>,
+}
+
+impl Key {
+    /// Whether a read of this register can have returned its first value.
+    pub(super) fn may_start_with(&self, value: Option<u64>) -> bool {
+        self.initial == value.as_slice()
+            || value.is_some_and(|value| self.open_sorted.binary_search(&value).is_ok())
+    }
+
+    /// States the first value of this register.
+    pub(super) fn start_with(&mut self, value: u64) {
+        (self.initial, self.open, self.open_sorted) = (vec![value], Vec::new(), Vec::new());
+    }
 }
 
 /// The number of lists of a key that a read is compared with.
@@ -272,13 +289,13 @@ impl History {
 
     /// States the value that all registers so far had before the history.
     pub fn set_initial(&mut self, value: u64) {
-        self.keys.iter_mut().filter(|key| !key.is_list).for_each(|key| key.initial = vec![value]);
+        self.keys.iter_mut().filter(|key| !key.is_list).for_each(|key| key.start_with(value));
     }
 
     /// States the value that one register had before the history.
     pub(crate) fn set_initial_of(&mut self, key: u64, value: u64) {
         if let Some(&key) = self.numbers.get(&key) {
-            self.keys[key as usize].initial = vec![value];
+            self.keys[key as usize].start_with(value);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Registers as transactions with one access each. That shows the weaker guarantees of a history
 //! that is not linearizable, and whether the versions that the store reported are possible.
 
+use super::initial::Coincidence;
 use crate::transactions::{
     Access, Checker, History as Transactions, Level, Names, Outcome, Transaction,
 };
@@ -23,6 +24,7 @@ pub fn transactions(
     let mut order: Vec<&Operation<KeyValueInput, KeyValueOutput>> =
         history.operations().iter().collect();
     order.sort_by_key(|operation| (operation.call, operation.returned()));
+    let mut has_unknown = false;
     for operation in order {
         let outcome = match &operation.completion {
             Some(completion) => Outcome::Committed(completion.at),
@@ -33,9 +35,16 @@ pub fn transactions(
         let (id, process, call) = (operation.id, operation.process, operation.call);
         let transaction = Transaction { id, process, call, outcome, accesses };
         transactions.add_with_version(transaction, versions.get(&id).copied()).ok()?;
-        if let KeyValueState::Value(value) = model.initial(&operation.input.key) {
+        let initial = model.initial(&operation.input.key);
+        has_unknown |= matches!(initial, KeyValueState::Unknown(_));
+        if let KeyValueState::Value(value) = initial {
             transactions.set_initial_of(key, value.0.into());
         }
+    }
+    if has_unknown {
+        transactions.infer_initial(Coincidence::Possible, &|key, value| {
+            model.may_start_with(symbol(key), model.symbols().bytes(symbol(value)))
+        });
     }
     Some(transactions)
 }
@@ -59,8 +68,12 @@ impl Names for SymbolNames<'_> {
     }
 
     fn value(&self, value: u64) -> String {
-        self.0.text(Symbol(u32::try_from(value).expect("it is the number of a symbol")))
+        self.0.text(symbol(value))
     }
+}
+
+fn symbol(number: u64) -> Symbol {
+    Symbol(u32::try_from(number).expect("it is the number of a symbol"))
 }
 
 /// Whether registers are sequentially and causally consistent, as far as a short search shows.

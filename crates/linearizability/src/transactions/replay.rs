@@ -42,13 +42,21 @@ impl Model for Registers<'_> {
         let mut after = state.clone();
         for step in self.history.steps_of(*it) {
             let Step { key, action, .. } = self.history.step(step);
-            let initial = self.history.keys[key as usize].initial.first();
-            match action {
-                Action::Write(value) => {
+            let register = &self.history.keys[key as usize];
+            match (action, after.get(&key).copied()) {
+                (Action::Write(value), _) => {
                     after.insert(key, value);
                 }
-                Action::Read(value) if after.get(&key).or(initial) != value.as_ref() => return,
-                Action::Read(_) | Action::List { .. } | Action::Stray { .. } | Action::Ignored => {}
+                (Action::Read(value), Some(known)) if value != Some(known) => return,
+                (Action::Read(value), None) if !register.may_start_with(value) => return,
+                // The read shows which of its possible first values the register had.
+                (Action::Read(Some(value)), None) if !register.open.is_empty() => {
+                    after.insert(key, value);
+                }
+                (
+                    Action::Read(_) | Action::List { .. } | Action::Stray { .. } | Action::Ignored,
+                    _,
+                ) => {}
             }
         }
         next.push(after);

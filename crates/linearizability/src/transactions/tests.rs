@@ -5,6 +5,7 @@
 mod anomalies;
 mod brute_force;
 mod large;
+mod unknown_initial;
 mod verifier;
 
 use super::{Access, Checker, History, Level, Outcome, Transaction, Verdict};

@@ -51,10 +51,13 @@ impl Breadth {
     ) -> Result<Progress, Resource> {
         if !self.entered {
             self.entered = true;
-            let (state, row, operations) = self.walker.start(space);
-            let node = self.paths.append(NONE, &operations);
-            self.current.insert(0, state, &row, &self.walker.writes);
-            self.current_tails.push((node, NONE));
+            for place in 0..space.initial().len() {
+                let state = space.initial()[place];
+                let (row, operations) = self.walker.start(space, state);
+                let node = self.paths.append(NONE, &operations);
+                self.current.insert(0, state, &row, &self.walker.writes);
+                self.current_tails.push((node, NONE));
+            }
         }
         loop {
             if self.walker.is_done() {
@@ -66,6 +69,7 @@ impl Breadth {
                 if meter.steps >= until {
                     return Ok(Progress::Paused);
                 }
+                space.charge(meter);
                 meter.check(self.size() + space.size())?;
                 self.expand_next(space, meter);
             }

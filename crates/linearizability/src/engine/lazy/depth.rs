@@ -106,9 +106,12 @@ impl Depth {
     ) -> Result<Progress, Resource> {
         if !self.entered {
             self.entered = true;
-            let (state, row, operations) = self.walker.start(space);
-            let node = self.paths.append(NONE, &operations);
-            self.push(&row, 0, Waiting { level: 0, state, unread: NONE, node });
+            for place in (0..space.initial().len()).rev() {
+                let state = space.initial()[place];
+                let (row, operations) = self.walker.start(space, state);
+                let node = self.paths.append(NONE, &operations);
+                self.push(&row, 0, Waiting { level: 0, state, unread: NONE, node });
+            }
         }
         while let Some(used) = self.next() {
             if meter.steps >= until {
@@ -120,6 +123,7 @@ impl Depth {
                 continue;
             }
             self.visits += 1;
+            space.charge(meter);
             meter.check(self.size() + space.size())?;
             meter.step();
             let waiting = self.take(used);

@@ -229,7 +229,7 @@ impl Walker {
             .any(|&item| !has(pending, self.plan.items[item as usize].bit))
     }
 
-    /// Places every open read that fits, and lists them.
+    /// Places every open read that fits without narrowing down the state, and lists them.
     pub(super) fn place_reads<S: Space>(
         &mut self,
         space: &mut S,
@@ -258,7 +258,7 @@ impl Walker {
             }
             self.successors.clear();
             space.step(state, item.class, &mut self.successors);
-            if !self.successors.is_empty() {
+            if self.successors == [state] {
                 flip(row, item.bit);
                 operations.push(item.operation);
             }
@@ -266,13 +266,12 @@ impl Walker {
         operations.len() > before
     }
 
-    /// The initial configuration: its state, row and operations.
-    pub(super) fn start<S: Space>(&mut self, space: &mut S) -> (u32, Vec<u64>, Vec<u32>) {
+    /// The row and the operations of the configuration in an initial state.
+    pub(super) fn start<S: Space>(&mut self, space: &mut S, state: u32) -> (Vec<u64>, Vec<u32>) {
         let mut row = vec![0; self.row_size()];
         let mut operations = Vec::new();
-        let state = space.initial();
         self.place_reads(space, state, &mut row, &mut operations);
-        (state, row, operations)
+        (row, operations)
     }
 
     /// Whether the returning operation of this level is placed.
@@ -337,6 +336,16 @@ impl Walker {
                 self.place(space, (state, unread), row, number, batch);
             }
         }
+        if space.may_be_unknown(state) {
+            // Here it matters which read comes first.
+            for index in 0..self.reading.len() {
+                let number = self.reading[index];
+                if !has(row, self.plan.items[number as usize].bit) {
+                    meter.step();
+                    self.place(space, (state, unread), row, number, batch);
+                }
+            }
+        }
         class = NONE;
         for index in 0..self.pending.len() {
             let number = self.pending[index];
@@ -386,8 +395,7 @@ impl Walker {
                     self.emit(space, (to, NONE), &mut scratch, item, batch);
                 }
             }
-            Kind::Read(_) => unreachable!("reads are placed as soon as they fit"),
-            Kind::Other => {
+            Kind::Read(_) | Kind::Other => {
                 let mut successors = std::mem::take(&mut self.successors);
                 successors.clear();
                 space.step(state, item.class, &mut successors);

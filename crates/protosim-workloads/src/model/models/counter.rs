@@ -60,7 +60,7 @@ impl Oracle for Counter {
             let input = operation.and_then(added).map_or(CounterInput::Read, CounterInput::Add);
             (input, output.map(|output| output.value().as_i64()))
         };
-        let model = || linearizability::Counter { initial: Some(0) };
+        let model = || linearizability::Counter { initial: Some(0), initial_min: None };
         history.check_linearizable(steps, convert, model, diagnose)
     }
 }
