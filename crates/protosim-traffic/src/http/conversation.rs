@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use protosim_kernel::Control;
 
+use super::message::SWITCHING_PROTOCOLS;
 use super::{NotHttp, Request, Response};
 use crate::Segment;
 use crate::stream::Stream;
@@ -78,6 +79,10 @@ impl Conversation {
             let Some(response) = Response::parse(bytes, request, has_ended) else { break };
             bytes.drain(..response.length);
             self.waiting.pop_front();
+            if response.status == SWITCHING_PROTOCOLS {
+                self.has_other_protocol = true;
+                break;
+            }
         }
         answered
     }

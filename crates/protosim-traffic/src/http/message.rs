@@ -5,6 +5,9 @@ use serde_json::Value;
 
 const HEADERS_MAX: usize = 128;
 
+/// The one status below 200 that no other response follows.
+pub(super) const SWITCHING_PROTOCOLS: u16 = 101;
+
 /// A complete request.
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -143,12 +146,14 @@ impl Response {
         let Status::Complete(start) = head.parse(bytes).ok()? else { return None };
         let status = head.code?;
         let rest = &bytes[start..];
-        if status < 200 {
+        if status < 200 && status != SWITCHING_PROTOCOLS {
             let last = Self::parse(rest, request, has_ended)?;
             return Some(Self { length: start + last.length, ..last });
         }
         let framing = match Framing::of(head.headers) {
-            _ if matches!(status, 204 | 304) || request.method == "HEAD" => Framing::Length(0),
+            _ if matches!(status, SWITCHING_PROTOCOLS | 204 | 304) || request.method == "HEAD" => {
+                Framing::Length(0)
+            }
             Some(framing) => framing,
             None if has_ended => Framing::Length(rest.len()),
             None => return None,
@@ -220,6 +225,16 @@ mod tests {
         let mut request = Request::parse(b"GET /u/ann/f/a/b HTTP/1.1\r\n\r\n").unwrap().unwrap();
         request.parameters = vec!["ann".to_owned(), "a/b".to_owned()];
         assert_eq!(request.route(), "GET /u/*/f/*");
+    }
+
+    #[test]
+    fn response_that_switches_protocols_ends_with_its_head() {
+        let request = Request::parse(CHUNKED).unwrap().unwrap();
+        let head = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 101 OK\r\nUpgrade: websocket\r\n\r\n";
+        for frames in [&b""[..], b"\x81\x02hi"] {
+            let response = Response::parse(&[head, frames].concat(), &request, false).unwrap();
+            assert_eq!((response.status, response.length), (101, head.len()));
+        }
     }
 
     #[test]

@@ -32,6 +32,18 @@ fn answered_requests(segments: &Segments, size: usize) -> Vec<String> {
 }
 
 #[test]
+fn nothing_after_a_switch_of_protocols_is_taken_for_http() {
+    let request = b"GET /chat HTTP/1.1\r\nUpgrade: tunnel\r\n\r\n";
+    let segments = vec![
+        (Side::Client, request.to_vec()),
+        (Side::Server, b"HTTP/1.1 101 Switching Protocols\r\n\r\n".to_vec()),
+        (Side::Client, request.to_vec()),
+        (Side::Server, b"HTTP/1.1 204 No Content\r\n\r\n".to_vec()),
+    ];
+    assert_eq!(answered_requests(&segments, 7), ["GET /chat [] 101"]);
+}
+
+#[test]
 fn messages_are_found_in_split_reordered_and_repeated_segments() {
     let expected = [
         "POST /orders [item=tea] 201",
