@@ -1,6 +1,7 @@
 //! The Docker Engine API on a local socket. Starting the `docker` command would delay each fault.
 //!
-//! Requests use HTTP/1.0, whose response simply ends with its connection.
+//! Requests use HTTP/1.0, whose response simply ends with its connection. Each path begins with a
+//! version of the API, because Docker has deprecated paths without one.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::Ipv4Addr;
@@ -20,6 +21,8 @@ const OLDEST_API: u32 = 45;
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     socket: PathBuf,
+    /// The minor version of the API in all requests.
+    version: u32,
 }
 
 /// The `docker` command. Ctrl-C does not reach it, so that it cannot race with the cleanup.
@@ -65,6 +68,11 @@ pub(crate) fn addresses(container: &Value) -> Vec<Ipv4Addr> {
     networks.flat_map(|(_, network)| text(&network["IPAddress"]).parse()).collect()
 }
 
+/// The 45 of `1.45`.
+fn minor(version: &str) -> Option<u32> {
+    version.trim().strip_prefix("1.")?.parse().ok()
+}
+
 impl Api {
     /// Finds the daemon that the `docker` command uses.
     pub(crate) fn connect() -> Result<Self> {
@@ -74,18 +82,33 @@ impl Api {
             let Some(socket) = host.strip_prefix("unix://") else {
                 return Err(format!("the Docker daemon at {host} is not local").into());
             };
-            let api = Self { socket: socket.into() };
-            let version = api.get("/version")?;
-            let minor = text(&version["ApiVersion"]).trim_start_matches("1.").parse();
-            if minor.unwrap_or(0) < OLDEST_API {
-                return Err(format!("Docker {} is too old", text(&version["Version"])).into());
-            }
+            let api = Self::negotiate(socket.into())?;
             output(docker().args(["compose", "version"]))?;
             Ok(api)
         };
         find().map_err(|error| {
             error.hint("--docker needs Docker Engine 26 or later, with Compose, on this computer")
         })
+    }
+
+    /// Chooses the oldest version of the API that both sides accept. A newer daemon then answers
+    /// in the format that this code expects.
+    fn negotiate(socket: PathBuf) -> Result<Self> {
+        let mut api = Self { socket, version: OLDEST_API };
+        // Docker's own client also asks this one path without a version.
+        let (head, _) = api.send("GET", "/_ping", &[])?;
+        let mut headers = head.lines().filter_map(|line| line.split_once(':'));
+        let newest = headers.find(|(name, _)| name.eq_ignore_ascii_case("Api-Version"));
+        api.version = newest
+            .and_then(|(_, version)| minor(version))
+            .ok_or("the Docker daemon does not name the version of its API")?;
+
+        let details = api.get("/version")?;
+        if api.version < OLDEST_API {
+            return Err(format!("Docker {} is too old", text(&details["Version"])).into());
+        }
+        api.version = minor(text(&details["MinAPIVersion"])).unwrap_or(0).max(OLDEST_API);
+        Ok(api)
     }
 
     /// Sends a request, and returns the body of a successful response as a stream.
@@ -95,6 +118,17 @@ impl Api {
         path: &str,
         body: &[u8],
     ) -> Result<BufReader<UnixStream>> {
+        let (_, response) = self.send(method, &format!("/v1.{}{path}", self.version), body)?;
+        Ok(response)
+    }
+
+    /// Returns the head and the body of a successful response.
+    fn send(
+        &self,
+        method: &str,
+        path: &str,
+        body: &[u8],
+    ) -> Result<(String, BufReader<UnixStream>)> {
         let mut stream = UnixStream::connect(&self.socket).map_err(|error| {
             format!("cannot reach Docker at {}: {error}", self.socket.display())
         })?;
@@ -110,7 +144,7 @@ impl Api {
         while response.read_line(&mut head)? > "\r\n".len() {}
         // 304 means that a container is in the requested state already.
         if head.split(' ').nth(1).is_some_and(|status| status.starts_with('2') || status == "304") {
-            return Ok(response);
+            return Ok((head, response));
         }
         let error: Value = serde_json::from_reader(response).unwrap_or_default();
         Err(Diagnostic::new(format!("Docker reports: {}", text(&error["message"]))))
@@ -143,5 +177,45 @@ impl Api {
     /// Applies a verb such as `kill` to a container.
     pub(crate) fn control(&self, container: &str, verb: &str) -> Result<()> {
         self.call("POST", &format!("/containers/{container}/{verb}"), &[]).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    /// Inspects a container of a mock daemon that accepts these versions. Returns the request.
+    fn inspect_with(oldest: u32, newest: u32) -> Result<String> {
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join("mock.sock");
+        let listener = UnixListener::bind(&socket).unwrap();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().take(3).map(std::result::Result::unwrap) {
+                let lines = BufReader::new(&stream).lines().map(std::result::Result::unwrap);
+                let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+                let path = head[0].split(' ').nth(1).unwrap();
+                let is_valid = path == "/_ping"
+                    || (oldest..=newest).any(|minor| path.starts_with(&format!("/v1.{minor}/")));
+                let status = if is_valid { 200 } else { 400 };
+                let body =
+                    json!({"Version": "25", "MinAPIVersion": format!("1.{oldest}"), "Path": path});
+                write!(stream, "HTTP/1.0 {status} \r\nApi-Version: 1.{newest}\r\n\r\n{body}").ok();
+            }
+        });
+        Ok(text(&Api::negotiate(socket)?.inspect("web")?["Path"]).to_owned())
+    }
+
+    #[test]
+    fn requests_name_a_version_that_the_daemon_accepts() {
+        assert_eq!(inspect_with(24, 45).unwrap(), "/v1.45/containers/web/json");
+        assert_eq!(inspect_with(44, 52).unwrap(), "/v1.45/containers/web/json");
+        assert_eq!(inspect_with(50, 60).unwrap(), "/v1.50/containers/web/json");
+    }
+
+    #[test]
+    fn old_daemon_is_refused() {
+        assert_eq!(inspect_with(24, 44).unwrap_err().message, "Docker 25 is too old");
     }
 }
