@@ -16,7 +16,7 @@ import time
 lock = threading.Lock()
 name = None
 messages = set()
-unconfirmed = {}  # for each neighbor: the messages that it may lack
+unconfirmed = {}  # for each other node: the messages that it may lack
 
 
 def send(dest, **body):
@@ -51,8 +51,8 @@ def handle(src, body):
             if os.path.exists(f"{name}.json"):
                 with open(f"{name}.json") as file:
                     messages.update(json.load(file))
-        case "topology":
-            unconfirmed.update({other: set(messages) for other in body["topology"][name]})
+            # A node that was killed gets no second `topology`, so this one ignores that message.
+            unconfirmed.update({other: set(messages) for other in body["node_ids"] if other != name})
         case "broadcast":
             learn([body["message"]])
         case "read":

@@ -226,6 +226,34 @@ fn power_loss_is_found_shrunk_and_replayed() {
 }
 
 #[test]
+fn killed_node_gets_its_backlog_but_only_a_power_loss_repeats_the_topology() {
+    let script = r#"while read -r line; do
+        field() { expr "$line" : ".*\"$1\":\"\{0,1\}\([a-z0-9]*\)"; }
+        echo "got $(field type)" >&2
+        body="\"type\":\"$(field type)_ok\",\"in_reply_to\":$(field msg_id)"
+        test "$(field type)" = read && body="$body,\"messages\":[]"
+        echo "{\"src\":\"n0\",\"dest\":\"$(field src)\",\"body\":{$body}}"
+    done"#;
+    let project = with_script("restarts", script);
+    let received = |fault: &str| {
+        let steps = format!(
+            r#"{{"at": "1s", "do": {fault}, "for": "1s"}},
+            {{"at": "1.5s", "do": {{"request": {{"from": "c0", "operation": "read {{}} from n0"}}}}}}"#
+        );
+        project.write("steps.json", format!(r#"{{"format": 1, "steps": [{steps}]}}"#));
+        project.run("maelstrom -w broadcast --bin node --node-count 1 run steps.json --logs logs");
+        let logs = project.read("logs");
+        let types = logs.lines().filter_map(|line| Some(line.split_once(" got ")?.1.to_owned()));
+        Vec::from_iter(types.take(4)).join(" ")
+    };
+    assert_eq!(received(r#"{"kill": {"node": "n0"}}"#), "init topology init read");
+    assert!(
+        project.read("logs").lines().any(|line| line.starts_with("2.") && line.ends_with("read"))
+    );
+    assert_eq!(received(r#"{"power-loss": {"node": "n0"}}"#), "init topology init topology");
+}
+
+#[test]
 fn mistakes_in_the_protocol_are_named() {
     let reply = |dest: &str, body: &str| {
         format!(

@@ -97,7 +97,7 @@ pub(super) struct Options {
     /// The distribution of the latency.
     #[arg(long, value_name = "NAME", default_value = "constant")]
     pub(super) latency_dist: Distribution,
-    /// The faults. Maelstrom itself has only `partition`.
+    /// The faults. Maelstrom itself has `partition`, `kill` and `pause`.
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub(super) nemesis: Vec<Nemesis>,
     /// The mean time between the start and the end of a fault. Half of the seeds shorten it.

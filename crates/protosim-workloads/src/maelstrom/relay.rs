@@ -1,7 +1,8 @@
 //! The agent that connects the standard streams of a node to the network.
 //!
 //! After each start, the node first gets its *introduction*: `init`, and for `broadcast` also
-//! `topology`. Other messages wait until it has replied.
+//! `topology`. Other messages wait until it has replied. As in Maelstrom, a node that was killed gets
+//! no second `topology`, but does get the first messages that it has missed.
 //!
 //! A Maelstrom node reads and writes one JSON message per line. Its machine calls `on_line` for
 //! each line that it prints, `on_packet` for each datagram, and `poll` to let the relay write to
@@ -22,6 +23,12 @@ use super::options::{Test, WorkloadName};
 /// The client that sends `init` and `topology`. No other one has so high a number.
 const INTRODUCER: &str = "c100";
 
+/// How many messages wait for a node that was killed. This is Maelstrom's `max-queue-size`.
+const BACKLOG_MAX: usize = 10;
+
+const WITHOUT_TOPOLOGY: &str = "restarts without a `topology` message, as in Maelstrom, so it must \
+    save its neighbors in a file, or use the `node_ids` of `init`";
+
 /// A message that the node has not received yet.
 #[derive(Clone, Debug)]
 struct Waiting {
@@ -33,7 +40,7 @@ struct Waiting {
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
     test: Arc<Test>,
-    /// The running program, or `None` while it is down. Any change resets the relay.
+    /// The running program, or `None` while it is down. Any change begins a new introduction.
     job: Option<Job>,
     /// The requests of the introduction that have no reply yet, from the last to the first.
     introduction: Vec<Value>,
@@ -41,6 +48,8 @@ pub(super) struct Relay {
     is_asked: bool,
     /// Whether the node has sent a message of its own. It may need the reply to finish its `init`.
     has_spoken: bool,
+    /// Whether the node has completed an introduction since its machine was powered on.
+    is_introduced: bool,
     waiting: Vec<Waiting>,
     /// The number of lines written so far, which is the `id` of the next one.
     lines: u64,
@@ -52,8 +61,7 @@ impl Agent for Relay {
             return false;
         }
         let line = String::from_utf8_lossy(packet.data()).into_owned();
-        // A node that is down loses its messages.
-        if self.job.is_some() {
+        if self.job.is_some() || self.waiting.len() < BACKLOG_MAX {
             let is_from_client = line.starts_with(r#"{"src":"c"#);
             self.waiting.push(Waiting { line, is_from_client });
         }
@@ -61,14 +69,14 @@ impl Agent for Relay {
     }
 
     /// Writes the lines that the node is ready for.
-    fn poll(&mut self, Machine { kernel, supervisor, .. }: &mut Machine) -> bool {
-        let job = supervisor.job(Purpose::Service(0));
-        let name = &supervisor.config.name;
+    fn poll(&mut self, machine: &mut Machine) -> bool {
+        let job = machine.supervisor.job(Purpose::Service(0));
         if job != self.job {
-            *self =
-                Self { job, introduction: introduction(&self.test, name), ..Self::new(&self.test) };
+            self.begin(machine, job);
         }
         let Some(job) = job else { return false };
+        let Machine { kernel, supervisor, .. } = machine;
+        let name = &supervisor.config.name;
 
         let mut due = Vec::new();
         if !self.is_asked
@@ -104,6 +112,11 @@ impl Agent for Relay {
         }
         true
     }
+
+    /// The node may lose the topology that it has saved, so it starts as a new node does.
+    fn lose_power(&mut self) {
+        *self = Self::new(&self.test);
+    }
 }
 
 impl Relay {
@@ -114,9 +127,27 @@ impl Relay {
             introduction: Vec::new(),
             is_asked: false,
             has_spoken: false,
+            is_introduced: false,
             waiting: Vec::new(),
             lines: 0,
         }
+    }
+
+    /// The program has started as `job`, or has ended.
+    fn begin(&mut self, machine: &mut Machine, job: Option<Job>) {
+        let is_broadcast = self.test.options.workload == WorkloadName::Broadcast;
+        if job.is_some() && is_broadcast && self.is_introduced {
+            machine.emit(Event::Noted(WITHOUT_TOPOLOGY.to_owned()));
+        }
+        let name = &machine.supervisor.config.name;
+        self.waiting.truncate(BACKLOG_MAX);
+        *self = Self {
+            job,
+            introduction: introduction(&self.test, name, is_broadcast && !self.is_introduced),
+            is_introduced: self.is_introduced,
+            waiting: std::mem::take(&mut self.waiting),
+            ..Self::new(&self.test)
+        };
     }
 
     /// The error says what the line is, and what is wrong with it.
@@ -147,15 +178,16 @@ impl Relay {
 
         self.is_asked = false;
         if self.introduction.is_empty() {
+            self.is_introduced = true;
             machine.supervisor.on_handshake();
         }
         Ok(())
     }
 }
 
-fn introduction(test: &Test, name: &str) -> Vec<Value> {
+fn introduction(test: &Test, name: &str, has_topology: bool) -> Vec<Value> {
     let Test { nodes, options, .. } = test;
-    let topology = (options.workload == WorkloadName::Broadcast).then(|| {
+    let topology = has_topology.then(|| {
         let neighbors = |node| options.topology.neighbors(node, nodes.len());
         let names =
             |node| neighbors(node).into_iter().map(|index| &nodes[index]).collect::<Vec<_>>();
