@@ -74,6 +74,13 @@ fn slices_in_any_order_give_the_summary_of_the_whole() {
     run(directory.path(), "merge slice4 slice2 --out half --shrink-limit 0s");
     assert_eq!(merged(directory.path(), "slice1 half slice3 slice4"), whole);
 
+    fs::write(directory.path().join("slice1.log"), "output").unwrap();
+    assert_eq!(merged(directory.path(), "slice1 slice1.log slice2 slice3 slice4"), whole);
+    for only_files in ["merge slice1.log", "merge slice1 whole/results.json"] {
+        let refused = run(directory.path(), only_files);
+        assert!(refused.code == 2 && refused.said.contains("is a file"), "{refused:?}");
+    }
+
     let half = summary(directory.path(), "half");
     assert_eq!(half["missing"], json!(["0..50", "100..150"]));
     let third = "sweep --seeds 0..200 --partition slice:2/3 --out third";

@@ -52,6 +52,7 @@ impl CrashRecord {
             }
             None => junit::Test::passed(name),
         };
+        let search = search.with_time(self.wall_ns);
         let mut tests = vec![search.with_output(self.searched.plain_text(&self.effort()))];
         for finding in &self.findings {
             let name = format!("{} {}", name_of(&finding.class), finding.signatures[0]);

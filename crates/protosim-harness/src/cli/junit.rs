@@ -24,6 +24,8 @@ pub struct Test {
     /// `None` if the test passed.
     problem: Option<Problem>,
     output: Option<String>,
+    /// The real time of the test. The test for the search has all of it, and a finding has none.
+    wall_ns: u64,
 }
 
 /// Why a test did not pass.
@@ -40,14 +42,14 @@ impl Test {
     /// A test that has passed.
     #[must_use]
     pub fn passed(name: &str) -> Self {
-        Self { name: name.to_owned(), problem: None, output: None }
+        Self { name: name.to_owned(), problem: None, output: None, wall_ns: 0 }
     }
 
     /// A test that does not count, for this reason.
     #[must_use]
     pub const fn skipped(name: String, message: String) -> Self {
         let problem = Problem { element: SKIPPED, message, details: String::new() };
-        Self { name, problem: Some(problem), output: None }
+        Self { name, problem: Some(problem), output: None, wall_ns: 0 }
     }
 
     /// A test without a verdict, for this reason.
@@ -63,7 +65,7 @@ impl Test {
         let details = report.map_or_else(|| message.to_string(), str::to_owned);
         let problem =
             Some(Problem { element: FAILURE, message: message.headline.clone(), details });
-        Self { name, problem, output: None }
+        Self { name, problem, output: None, wall_ns: 0 }
     }
 
     /// The test for one group of signatures, which is skipped if they are excused.
@@ -80,6 +82,12 @@ impl Test {
     #[must_use]
     pub fn with_output(self, output: String) -> Self {
         Self { output: Some(output), ..self }
+    }
+
+    /// Sets the real time that the test has taken, in nanoseconds.
+    #[must_use]
+    pub fn with_time(self, wall_ns: u64) -> Self {
+        Self { wall_ns, ..self }
     }
 }
 
@@ -122,6 +130,7 @@ pub(super) fn report(
         name: "seeds".to_owned(),
         problem: context.is_incomplete(summary).then_some(incomplete),
         output: Some(searched.plain_text(&effort(summary, context))),
+        wall_ns: context.wall_ns,
     });
 
     tests.extend(findings);
@@ -149,25 +158,28 @@ fn write(name: &str, wall_ns: u64, tests: &[Test]) -> io::Result<Vec<u8>> {
         ("skipped", &skipped),
         ("failures", &failures),
         ("errors", &errors),
+        ("time", &seconds(wall_ns)),
     ];
-    let time = Duration::from_nanos(wall_ns);
-    let time = format!("{}.{:03}", time.as_secs(), time.subsec_millis());
 
     let mut writer = Writer::new_with_indent(Vec::new(), b' ', 4);
     writer.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
     writer.create_element("testsuites").with_attributes(counts).write_inner_content(|writer| {
-        let suite = writer.create_element("testsuite").with_attributes(counts);
-        let suite = suite.with_attribute(("time", &*time));
-        suite.write_inner_content(|writer| {
-            tests.iter().try_for_each(|test| write_test(writer, test))
-        })?;
+        writer.create_element("testsuite").with_attributes(counts).write_inner_content(
+            |writer| tests.iter().try_for_each(|test| write_test(writer, test)),
+        )?;
         Ok(())
     })?;
     Ok(writer.into_inner())
 }
 
+fn seconds(ns: u64) -> String {
+    let time = Duration::from_nanos(ns);
+    format!("{}.{:03}", time.as_secs(), time.subsec_millis())
+}
+
 fn write_test(writer: &mut Writer<Vec<u8>>, test: &Test) -> io::Result<()> {
     let case = writer.create_element("testcase").with_attribute(("name", &*printable(&test.name)));
+    let case = case.with_attribute(("time", &*seconds(test.wall_ns)));
     case.write_inner_content(|writer| {
         if let Some(Problem { element, message, details }) = &test.problem {
             let problem = writer.create_element(*element);
@@ -194,11 +206,11 @@ mod tests {
     fn failure_is_counted_and_escaped() {
         let message =
             Description::new("first \x1b[1m&\0").with(Part::log(["\x1b[31msecond\x1b[0m"]));
-        let failed = Test::failed("a < b".to_owned(), &message, None);
+        let failed = Test::failed("a < b".to_owned(), &message, None).with_time(7_000_000);
         let text = String::from_utf8(write("x", 1_002_000_000, &[failed]).unwrap()).unwrap();
         for part in [
             r#"tests="1" skipped="0" failures="1" errors="0" time="1.002""#,
-            r#"<testcase name="a &lt; b">"#,
+            r#"<testcase name="a &lt; b" time="0.007">"#,
             r#"<failure message="first &amp;">first &amp;"#,
             "\n\n    second</failure>",
         ] {

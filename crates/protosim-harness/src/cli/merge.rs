@@ -58,8 +58,9 @@ pub(super) fn run(
         return Err(error.hint("merge it too, or choose a new directory"));
     }
 
+    let directories = without_files(&args.directories)?;
     let mut shards = Vec::new();
-    for directory in &args.directories {
+    for directory in &directories {
         shards.extend(Results::read(directory)?.shards);
     }
     let results = Results::join(shards)?;
@@ -67,9 +68,9 @@ pub(super) fn run(
 
     interrupt::listen_and_cancel(&system.cancellation)?;
     let directory = Directory::create(system, args.out.as_deref(), "merge");
-    directory.warn(collect_failures(&results, &args.directories, &directory.path));
+    directory.warn(collect_failures(&results, &directories, &directory.path));
     let corpus = args.corpus.root(system);
-    if let Err(error) = store::merge(&args.directories, &corpus) {
+    if let Err(error) = store::merge(&directories, &corpus) {
         let corpus = corpus.display();
         print_diagnostic(&format!("warning: the corpus in {corpus} was not updated: {error}"));
     }
@@ -94,6 +95,23 @@ pub(super) fn run(
         SweepContext { missing: conclusion.results.missing(), is_interrupted, costs, ..context },
         found,
     )
+}
+
+/// The inputs without the files that a pattern such as `shards/*` has matched too, such as logs.
+///
+/// A slice cannot get lost in this way, because the other slices know that its seeds are missing.
+/// The results of a whole sweep could, so their own file is an error.
+fn without_files(inputs: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
+    let (files, directories): (Vec<_>, Vec<_>) =
+        inputs.iter().cloned().partition(|path| path.is_file());
+    for file in files {
+        let message = format!("{} is a file, and not the directory of a sweep", file.display());
+        if directories.is_empty() || file.ends_with(RESULTS) {
+            return Err(CliError::usage(message).hint("name the directories that `--out` wrote"));
+        }
+        print_diagnostic(&format!("note: {message}, so it is skipped"));
+    }
+    Ok(directories)
 }
 
 /// Copies the shortest failures of each signature, and a failure that is already shrunk.
