@@ -8,7 +8,7 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use protosim_cluster::config::Secrets;
 use protosim_cluster::scenario::Programs;
-use protosim_config::HostEnvironment;
+use protosim_config::{HostEnvironment, conceal, reveal};
 use protosim_crash::{CrashArgs, Environment, REGRESSIONS, ReplayOptions, Scenario, Spec};
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_harness::cli::{self, CliError, DIVERGED, Output, Subcommand, print_diagnostic};
@@ -20,8 +20,9 @@ const REPLAY_ARGUMENTS: [&str; 7] = ["path", "logs", "strace", "files", "gdb", "
 
 pub(crate) fn run(mut args: CrashArgs) -> Result<ExitCode, CliError> {
     args.spec.adopt_store();
+    reveal_words(&mut args.spec)?;
     let (environment, secrets) = environment(&args.spec)?;
-    let line = words(&args.spec).join(" ");
+    let line = conceal(&words(&args.spec).join(" "));
     let mut redacted = line.clone();
     secrets.redact(&mut redacted);
     if redacted != line {
@@ -35,6 +36,9 @@ pub(crate) fn run(mut args: CrashArgs) -> Result<ExitCode, CliError> {
     let mut record = protosim_crash::search(args, environment)?;
     for line in record.quotations() {
         secrets.redact(line);
+    }
+    for word in record.saved_words() {
+        *word = conceal(word);
     }
     record.save(&artefacts::root_of(Programs::NAME), out.as_deref());
     output.print(&record, &record.text())?;
@@ -68,7 +72,8 @@ pub(crate) fn replay(
         }
     }
 
-    let scenario = Scenario::read(path)?;
+    let mut scenario = Scenario::read(path)?;
+    reveal_words(&mut scenario.crash)?;
     let (environment, secrets) = environment(&scenario.crash)?;
     let file = |id| matches.get_one::<PathBuf>(id).cloned();
     let options = ReplayOptions {
@@ -77,10 +82,9 @@ pub(crate) fn replay(
         files: file("files"),
         gdb: matches.get_one::<String>("gdb").cloned(),
     };
-    let mut record = protosim_crash::replay(scenario, options, environment)?;
-    for line in &mut record.evidence {
-        secrets.redact(line);
-    }
+    let redact = |text: &mut String| secrets.redact(text);
+    let mut record = protosim_crash::replay(scenario, options, environment, redact)?;
+    record.quotations().for_each(redact);
     if matches.get_flag("exact") && (!record.is_exact || record.exit_code == 0) {
         record.exit_code = DIVERGED;
     }
@@ -92,6 +96,14 @@ pub(crate) fn replay(
 fn words(spec: &Spec) -> Vec<String> {
     let scripts = [&spec.setup, &spec.state, &spec.recover].into_iter().flatten();
     spec.command.iter().chain(scripts).cloned().collect()
+}
+
+/// Gives a saved command its credentials back.
+fn reveal_words(spec: &mut Spec) -> Result<(), CliError> {
+    for word in spec.words_mut() {
+        *word = reveal(word).map_err(CliError::usage)?;
+    }
+    Ok(())
 }
 
 fn environment(spec: &Spec) -> Result<(Environment, Secrets), CliError> {
@@ -110,5 +122,7 @@ fn environment(spec: &Spec) -> Result<(Environment, Secrets), CliError> {
         unlisted_tag: Some(OUTPUT_TAG),
         ..protosim_linux::Options::default()
     };
-    Ok((Environment { command, mounts: host.mounts(), host: options }, host.secrets()))
+    let saved_command = spec.command.iter().map(|word| conceal(word)).collect();
+    let environment = Environment { command, mounts: host.mounts(), host: options, saved_command };
+    Ok((environment, host.secrets()))
 }

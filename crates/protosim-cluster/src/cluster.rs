@@ -221,7 +221,7 @@ impl Cluster {
     /// # Errors
     ///
     /// If it asks for a command on a machine that the cluster does not have.
-    pub fn record_next_run(&self, tap: Box<dyn Tap>) -> Result<(), Diagnostic> {
+    pub fn record_next_run(&self, mut tap: Box<dyn Tap>) -> Result<(), Diagnostic> {
         let names: Vec<&str> = self.config.machines.iter().map(|machine| &*machine.name).collect();
         if let Some(inspector) = tap.inspector()
             && !names.contains(&inspector.machine())
@@ -229,6 +229,7 @@ impl Cluster {
             let error = Diagnostic::new(format!("there is no machine `{}`", inspector.machine()));
             return Err(error.hint(format!("use one of: {}", names.join(", "))));
         }
+        tap.hide(Arc::clone(&self.config.secrets));
         lock(&self.learned).tap = Some(tap);
         Ok(())
     }

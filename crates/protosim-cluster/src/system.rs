@@ -35,7 +35,7 @@ use crate::cluster::Cluster;
 use crate::config::{Config, FaultKind, HealthProperty, Remedies, Reordering};
 use crate::history::{Answer, History, Operation};
 use crate::machine::{EVENT_KINDS, Event, HttpRequest, Message, Node, NodeCommand, Work, output};
-use crate::packet_text;
+use crate::packet_text::{self, Payload};
 use crate::pool::lock;
 use crate::round_trips;
 use crate::runner::Runner;
@@ -399,8 +399,8 @@ impl Operations for Programs {
         Ok(Operation { server, ..workload.parse(words)? })
     }
 
-    fn operation_text(_: &Arc<Cluster>, operation: &Operation) -> String {
-        operation.text.clone()
+    fn operation_text(cluster: &Arc<Cluster>, operation: &Operation) -> String {
+        redacted(cluster, operation.text.clone())
     }
 
     fn operation_source(_: &Arc<Cluster>, operation: &Operation) -> Option<String> {
@@ -408,16 +408,18 @@ impl Operations for Programs {
         Some(with_server(text.clone(), operation.server))
     }
 
-    fn answer_text(_: &Arc<Cluster>, answer: &Answer) -> String {
-        answer.to_string()
+    fn answer_text(cluster: &Arc<Cluster>, answer: &Answer) -> String {
+        redacted(cluster, answer.to_string())
     }
 
     fn history_fields(
-        _: &Arc<Cluster>,
+        cluster: &Arc<Cluster>,
         operation: &Operation,
         answer: Option<&Answer>,
     ) -> Map<String, Value> {
-        operation.line(answer)
+        let mut fields = operation.line(answer);
+        fields.values_mut().for_each(|value| cluster.config.secrets.redact_json(value));
+        fields
     }
 
     fn unconditional(operation: &str) -> Option<String> {
@@ -443,25 +445,32 @@ impl Operations for Programs {
     }
 }
 
-/// The statements or replies in a packet of a database connection.
-fn decoded_text(cluster: &Cluster, message: &Message) -> Option<String> {
-    let events = message.annotation.decoded.as_ref()?.events.iter();
-    let mut text = Vec::from_iter(events.map(ToString::to_string)).join("; ");
+fn redacted(cluster: &Cluster, mut text: String) -> String {
     cluster.config.redact(&mut text);
-    Some(text)
+    text
+}
+
+/// The description of a message between agents.
+fn agent_text(cluster: &Cluster, message: &Message) -> Option<String> {
+    cluster.describe(&message.packet).map(|text| redacted(cluster, text))
+}
+
+fn payload(cluster: &Cluster, message: &Message) -> Payload {
+    let decoded = message.annotation.decoded.as_ref();
+    let decoded = decoded
+        .map(|decoded| Vec::from_iter(decoded.events.iter().map(ToString::to_string)).join("; "));
+    Payload::new(message.packet.data(), decoded, &cluster.config.secrets)
 }
 
 impl Describe for Programs {
     fn message_text(cluster: &Arc<Cluster>, message: &Message) -> String {
-        cluster.describe(&message.packet).unwrap_or_else(|| {
-            packet_text::summary(&message.packet, decoded_text(cluster, message))
-        })
+        agent_text(cluster, message)
+            .unwrap_or_else(|| packet_text::summary(&message.packet, &payload(cluster, message)))
     }
 
     fn message_evidence(cluster: &Arc<Cluster>, message: &Message, _: u8) -> String {
-        cluster.describe(&message.packet).unwrap_or_else(|| {
-            packet_text::evidence(&message.packet, decoded_text(cluster, message))
-        })
+        agent_text(cluster, message)
+            .unwrap_or_else(|| packet_text::evidence(&message.packet, &payload(cluster, message)))
     }
 
     fn message_statement(cluster: &Arc<Cluster>, message: &Message) -> Option<String> {
@@ -469,16 +478,16 @@ impl Describe for Programs {
         if cluster.describe(&message.packet).is_some() {
             return None;
         }
-        packet_text::statement(message.packet.data(), decoded_text(cluster, message))
+        packet_text::statement(&payload(cluster, message))
     }
 
     fn message_relevance(message: &Message) -> Relevance {
         if message.packet.data().is_empty() { Relevance::Transport } else { Relevance::Routine }
     }
 
-    fn event_text(_: &Arc<Cluster>, event: &Event) -> String {
+    fn event_text(cluster: &Arc<Cluster>, event: &Event) -> String {
         let line = Self::log_line(event).map(output::readable);
-        line.map_or_else(|| event.text(), |line| format!("logs {line}"))
+        line.map_or_else(|| redacted(cluster, event.text()), |line| format!("logs {line}"))
     }
 
     fn event_relevance(event: &Event) -> Relevance {
@@ -554,7 +563,11 @@ impl Reporting for Programs {
 
     fn environment(cluster: &Arc<Cluster>) -> Vec<(String, String)> {
         let mut learned = lock(&cluster.learned).environment.clone();
-        for (mut path, description) in cluster.host_view.manifest() {
+        for (mut path, mut description) in cluster.host_view.manifest() {
+            if cluster.config.secrets.has_file(path.as_ref()) {
+                // The hash of the contents follows the tab.
+                description.truncate(description.find('\t').unwrap_or(description.len()));
+            }
             cluster.config.redact(&mut path);
             learned.insert(path, description);
         }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Span, Time};
 
+use crate::config::Secrets;
 use crate::machine::Machine;
 use crate::observer::RunEvent;
 use crate::simulation::Simulation;
@@ -26,6 +27,9 @@ pub trait Tap: Debug + Send {
 
     /// Whether the kernels must trace their system calls.
     fn records_syscalls(&self) -> bool;
+
+    /// Takes the secrets, which a tap that writes files must keep out of them.
+    fn hide(&mut self, _secrets: Arc<Secrets>) {}
 
     /// Discards what it has recorded, because the boot starts again.
     fn restart(&mut self);

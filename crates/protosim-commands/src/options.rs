@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::{PossibleValue, Resettable, TypedValueParser};
 use clap::{Arg, ArgMatches, Args, Command};
 use protosim_cluster::config::FaultKind;
+use protosim_config::{conceal_parameter, reveal};
 use protosim_debugger::Capture;
 use protosim_engine::engine::Span;
 use protosim_harness::cli::{self, Frontend, Subcommand, SweepArgs, arguments};
@@ -218,7 +219,7 @@ impl Options {
             push("--config", self.config.path.display().to_string());
         }
         for (name, value) in &self.config.parameters {
-            push("--set", format!("{name}={value}"));
+            push("--set", format!("{name}={}", conceal_parameter(name, value)));
         }
         for kind in &self.faults.only_faults {
             push("--only-faults", kind.to_string());
@@ -251,7 +252,7 @@ impl Default for ConfigArgs {
 
 fn parse_parameter(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((name.to_owned(), value.to_owned()))
+    Ok((name.to_owned(), reveal(value).map_err(|error| error.to_string())?))
 }
 
 #[derive(Debug, Default, Args)]

@@ -99,7 +99,12 @@ impl Prepared {
             report_focus(&cluster, &options)?;
         }
 
-        let system = into_system(Arc::clone(&cluster), options.to_repeat());
+        let mut system = into_system(Arc::clone(&cluster), options.to_repeat());
+        // Reports have placeholders for secret parameters, but a second process needs the values.
+        let settings = system.options.iter_mut().skip_while(|word| *word != "--set").skip(1);
+        for (word, (name, value)) in settings.step_by(2).zip(&options.config.parameters) {
+            *word = format!("{name}={value}");
+        }
         Ok(Self { cluster, system, subcommand, out: options.out, is_cold, recording })
     }
 

@@ -18,11 +18,13 @@ use regex::Regex;
 
 use crate::container::Definition;
 use crate::file::Manifest;
+use crate::host::HostEnvironment;
 use crate::layout::{self, Server};
 use crate::lookup::{Environment, Lookup, add_modules};
 use crate::mock::{MockTable, tls};
 use crate::placeholders::Values;
 use crate::scope::Scope;
+use crate::secrets::Finder;
 use crate::value::{Result, Table, Text, duration, without_effect};
 use crate::volumes;
 use crate::workload::WorkloadSettings;
@@ -62,6 +64,8 @@ pub struct Builder<'a> {
     pub(crate) servers: Vec<Server<'a>>,
     /// Finds programs on the host, and collects the directories that machines must see.
     lookup: Rc<RefCell<Lookup>>,
+    /// Collects the secrets in the settings of all machines.
+    secrets: Rc<RefCell<Finder>>,
 }
 
 /// A file with one value for each of its parameters.
@@ -123,6 +127,7 @@ impl<'a> Builder<'a> {
             && tables.all(|table| table.tests_application());
         let default_mix = if is_application { FaultMix::Application } else { FaultMix::Database };
         let timeout = duration(manifest.timeout.as_ref(), DEFAULT_TIMEOUT)?;
+        let secrets = find_secrets(manifest, directory, &values);
         Ok(Self {
             values,
             common_files: Vec::new(),
@@ -135,6 +140,7 @@ impl<'a> Builder<'a> {
             manifest,
             servers,
             lookup: Rc::new(RefCell::new(lookup)),
+            secrets: Rc::new(RefCell::new(secrets)),
         })
     }
 
@@ -154,7 +160,9 @@ impl<'a> Builder<'a> {
             self.load.idle_requests = None;
         }
 
+        let secrets = self.secrets.take().finish_cluster(directory, &self.machines);
         let mut config = Config::new(REMEDIES, std::mem::take(&mut self.machines), self.timeout);
+        config.hide(secrets);
         config.load = self.load.clone();
         config.recovery = duration(self.manifest.recovery.as_ref(), default_recovery(&config))?;
         // All clients share one deadline. A short `within` of one workload must not cut off the open
@@ -241,7 +249,9 @@ impl<'a> Builder<'a> {
             files.clone_from(&self.common_files);
         }
         for (name, value) in self.manifest.environment.iter().chain(machine.environment) {
-            environment.insert(name.get_ref().clone(), value.fill(&values)?);
+            let value = value.fill(&values)?;
+            self.secrets.borrow_mut().scan_variable(name.get_ref(), &value);
+            environment.insert(name.get_ref().clone(), value);
         }
         if machine.container.is_none() {
             self.lookup.borrow_mut().show_modules(&environment);
@@ -251,7 +261,10 @@ impl<'a> Builder<'a> {
         }
         for (path, contents) in machine.files {
             let path = Path::new("/data").join(path.fill(&values)?);
-            files.push((path.display().to_string(), contents.fill(&values)?));
+            let contents = contents.fill(&values)?;
+            let name = path.file_stem().unwrap_or_default().to_string_lossy();
+            self.secrets.borrow_mut().scan_file(&name, &contents);
+            files.push((path.display().to_string(), contents));
         }
 
         if self.mocks().next().is_some() {
@@ -267,6 +280,7 @@ impl<'a> Builder<'a> {
             directory: None,
             files,
             lookup: Rc::clone(&self.lookup),
+            secrets: Rc::clone(&self.secrets),
         })
     }
 
@@ -274,6 +288,24 @@ impl<'a> Builder<'a> {
     pub(crate) fn forbidden(&self, scope: &Scope, own: &[Text]) -> Result<Vec<Regex>> {
         self.manifest.forbid.iter().chain(own).map(|text| text.pattern(&scope.values)).collect()
     }
+}
+
+/// Begins with the secrets of the Compose services and of the parameters, whose `values` are given.
+fn find_secrets(manifest: &Manifest, directory: &Path, values: &Values) -> Finder {
+    let mut finder = Finder::new(&HostEnvironment::inherited_variables());
+    // The inputs come first, so that a password in a URL is named after its own variable.
+    for (_, definition) in manifest.containers() {
+        let is_written = |name: &str| manifest.compose_variables.contains_key(name);
+        finder.add_inputs(&definition.service, is_written);
+    }
+    for (_, definition) in manifest.containers() {
+        finder.scan_service(&definition.service);
+    }
+    for (name, value) in values.iter().filter(|(name, _)| manifest.parameters.contains_key(*name)) {
+        finder.scan_parameter(name, value);
+    }
+    finder.scan_env_file(directory);
+    finder
 }
 
 /// A recovery may have to wait for the end of a grace period, and then for a container's start.

@@ -12,7 +12,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use protosim_cluster::config::{Endpoint, Flags, MACHINES_MAX};
+use protosim_cluster::config::{Endpoint, Flags, MACHINES_MAX, Secrets};
 use protosim_containers::compose::{Condition, Options, Project, Service, Variables};
 use protosim_containers::image::{Image, Request, Store};
 use protosim_diagnostic::Diagnostic;
@@ -295,16 +295,23 @@ impl Manifest {
         Ok(())
     }
 
-    /// The digests of all images, and hashes of their settings, for a failure's record.
-    pub(crate) fn container_sources(&self) -> BTreeMap<String, String> {
+    /// The containers of the servers and of the clients, each with the name of its group.
+    pub(crate) fn containers(&self) -> impl Iterator<Item = (&str, &Definition)> {
         let servers =
             self.machines.iter().map(|(group, table)| (&**group.get_ref(), &table.container));
         let clients = self.workloads.iter().map(|entry| (CLIENTS, &entry.clients.container));
+        servers.chain(clients).filter_map(|(group, definition)| Some((group, definition.as_ref()?)))
+    }
+
+    /// The digests of all images, and hashes of their settings, for a failure's record.
+    pub(crate) fn container_sources(&self, secrets: &Secrets) -> BTreeMap<String, String> {
         let mut sources = BTreeMap::new();
-        for (group, definition) in servers.chain(clients) {
-            let Some(Definition { service, image, .. }) = definition else { continue };
+        for (group, Definition { service, image, .. }) in self.containers() {
             let settings =
                 format!("{:?}", (&service.entrypoint, &service.command, &service.environment));
+            // A hash would give a weak password away. Its length decides the layout of memory.
+            let settings =
+                String::from_utf8_lossy(&secrets.masked_payload(settings.as_bytes())).into_owned();
             let hash = protosim_engine::engine::process::identity_of_text(&settings);
             sources.insert(image_key(group), image.id.clone());
             sources.insert(format!("the command and variables of {group}"), format!("{hash:016x}"));

@@ -12,6 +12,7 @@ use protosim_diagnostic::Diagnostic;
 use protosim_kernel::{Command, Mount, Storage};
 
 use crate::lookup::{check_format, program_in_image};
+use crate::secrets::Finder;
 use crate::volumes::bind;
 
 /// The names of directories that hold the files of other projects, even if they are committed.
@@ -24,9 +25,6 @@ const SESSION_VARIABLES: &str = "_ ALACRITTY_* COLORTERM COLUMNS DBUS_* DIRENV_*
     GNOME_TERMINAL_* GPG_TTY INVOCATION_ID JOURNAL_STREAM KITTY_* KONSOLE_* LINES LS_COLORS OLDPWD \
     PROTOSIM_* PS1 PWD SHLVL SSH_* STARSHIP_* STY TERM TERM_* TMUX* VSCODE_* WAYLAND_DISPLAY \
     WEZTERM_* WINDOW WINDOWID WSL_INTEROP WT_* XAUTHORITY XDG_RUNTIME_DIR XDG_SESSION_* ZELLIJ*";
-
-/// The variables whose values are ordinary words in the output of programs.
-const PUBLIC_VARIABLES: &str = "LANG LANGUAGE LC_* LOGNAME TZ USER";
 
 /// Machines have their own version of these directories, or see them read-only.
 const NOT_OVERLAID: &str = "/bin /boot /dev /etc /lib /lib64 /opt /proc /run /sbin /sys /usr /var";
@@ -131,33 +129,19 @@ impl HostEnvironment {
         Err(Diagnostic::new(format!("cannot find the program `{program}`")).hint(hint))
     }
 
-    /// The values that must not be stored. Reports are full of paths, so those are exempt, and so
-    /// are the version numbers in them.
+    /// The values that must not be stored.
     #[must_use]
     pub fn secrets(&self) -> Secrets {
-        // A key in Base64 may begin with a slash, but not with a directory of this computer.
-        let is_path = |text: &str| {
-            let top: PathBuf = Path::new(text).components().take(2).collect();
-            text.is_empty() || text == "." || top.is_absolute() && top.exists()
-        };
-        let mut secrets = Secrets::default();
+        let mut finder = Finder::default();
         for (name, value) in &self.variables {
-            let is_public = value.split(':').all(|part| is_path(part) || is_version(part));
-            if !is_listed(PUBLIC_VARIABLES, name) && !is_public {
-                secrets.add(name, value, &self.directory);
-            }
+            finder.add_input(name, value);
         }
-        secrets
+        finder.scan_env_file(self.directory.as_ref());
+        finder.finish(self.directory.as_ref())
     }
 }
 
-/// Such as `3.11.7` or `v20.11.0`, but neither a PIN nor an IP address.
-fn is_version(text: &str) -> bool {
-    let parts: Vec<_> = text.strip_prefix('v').unwrap_or(text).split('.').collect();
-    parts.len() == 3 && parts.iter().all(|part| part.parse::<u16>().is_ok())
-}
-
-fn is_listed(list: &str, name: &str) -> bool {
+pub(crate) fn is_listed(list: &str, name: &str) -> bool {
     list.split(' ').any(|pattern| match pattern.strip_suffix('*') {
         Some(prefix) => name.starts_with(prefix),
         None => name == pattern,

@@ -36,6 +36,7 @@ mod properties;
 mod registry;
 mod schema;
 mod scope;
+mod secrets;
 mod servers;
 mod services;
 mod value;
@@ -54,6 +55,7 @@ pub use protosim_cluster::config::tomorrow;
 pub use registry::Registry;
 pub use schema::schema;
 pub use scope::Scope;
+pub use secrets::{conceal, conceal_parameter, reveal};
 pub use servers::DEFAULT_GRACE;
 pub use services::KnownService;
 pub use value::{

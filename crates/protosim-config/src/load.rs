@@ -45,7 +45,7 @@ pub fn load(path: &Path, registry: &Registry, flags: Flags) -> Result<Arc<Cluste
 
     let hash = format!("{:016x}", identity_of_text(&source.text));
     config.sources.push(("protosim.toml".to_owned(), hash));
-    config.sources.extend(manifest.container_sources());
+    config.sources.extend(manifest.container_sources(&config.secrets));
     // `--focus` replaces the key, whose commit may not even exist in this clone.
     if flags.focus.is_empty() {
         for word in &manifest.faults.focus {
@@ -89,7 +89,7 @@ pub fn load_servers(text: &str, directory: &Path, flags: &Flags) -> Result<Confi
     manifest.add_known_services(directory)?;
     manifest.load_containers(directory, flags, &std::convert::identity)?;
     let Resolved { mut config, .. } = build(&manifest, directory, &Settings::new())?;
-    config.sources.extend(manifest.container_sources());
+    config.sources.extend(manifest.container_sources(&config.secrets));
     Ok(config)
 }
 

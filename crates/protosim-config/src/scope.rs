@@ -15,6 +15,7 @@ use protosim_kernel::Command;
 
 use crate::lookup::{Environment, Lookup, parse_in_image};
 use crate::placeholders::{Values, fill};
+use crate::secrets::Finder;
 use crate::value::{OneOrMany, Result, Spanned, Text};
 
 /// The context of the commands on one machine.
@@ -32,6 +33,8 @@ pub struct Scope {
     pub(crate) files: Vec<(String, String)>,
     /// All machines share this lookup, and so see the same directories of the host.
     pub(crate) lookup: Rc<RefCell<Lookup>>,
+    /// Collects the secrets in the commands of all machines.
+    pub(crate) secrets: Rc<RefCell<Finder>>,
 }
 
 impl Scope {
@@ -64,6 +67,8 @@ impl Scope {
 
     fn resolve(&self, line: &str) -> Result<Program> {
         let line = fill(line, &self.values)?;
+        let words = shlex::split(&line).unwrap_or_else(|| vec![line.clone()]);
+        self.secrets.borrow_mut().scan_arguments(&words);
         if let Some(base) = &self.base {
             return parse_in_image(base, &line);
         }

@@ -121,6 +121,12 @@ impl Spec {
         self.writes.get_or_insert(WRITES_MAX);
     }
 
+    /// The words of the command, and the scripts.
+    pub fn words_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        let scripts = [&mut self.setup, &mut self.state, &mut self.recover].into_iter().flatten();
+        self.command.iter_mut().chain(scripts)
+    }
+
     /// Puts the names of the options that the user has given into a message.
     pub(crate) fn reword(&self, text: &mut String) {
         if self.writes.is_some() {
@@ -198,6 +204,8 @@ pub struct Environment {
     pub mounts: Vec<Mount>,
     /// How programs see the host.
     pub host: protosim_linux::Options,
+    /// The words of the command as scenarios have them, with placeholders for its credentials.
+    pub saved_command: Vec<String>,
 }
 
 /// Everything that the runs of a search depend on.

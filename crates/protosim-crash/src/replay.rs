@@ -53,7 +53,7 @@ impl Case {
     }
 }
 
-/// Repeats a saved failure.
+/// Repeats a saved failure. `redact` removes the secrets from the logs and the system calls.
 ///
 /// # Errors
 ///
@@ -62,6 +62,7 @@ pub fn replay(
     scenario: Scenario,
     options: ReplayOptions,
     environment: Environment,
+    redact: impl Fn(&mut String),
 ) -> Result<ReplayRecord, CliError> {
     if let Some(directory) = &options.files {
         export::check_unused(directory)?;
@@ -80,7 +81,9 @@ pub fn replay(
         Err(reason) => return Ok(ReplayRecord::unknown(reason)),
     };
     let (_, options) = &*inputs;
-    for (path, text) in [(&options.logs, transcript.logs), (&options.strace, transcript.strace)] {
+    for (path, mut text) in [(&options.logs, transcript.logs), (&options.strace, transcript.strace)]
+    {
+        redact(&mut text);
         Sink::create(path.clone()).map_err(CliError::usage)?.write(text.as_bytes());
     }
     Ok(record)

@@ -224,14 +224,14 @@ impl Regression {
     }
 }
 
-/// The scenarios in [`REGRESSIONS`] that have the command of `spec`.
-pub(crate) fn regressions(spec: &Spec) -> Result<Vec<Regression>, CliError> {
+/// The scenarios in [`REGRESSIONS`] that have one of these spellings of the command.
+pub(crate) fn regressions(commands: [&[String]; 2]) -> Result<Vec<Regression>, CliError> {
     let directory = Path::new(REGRESSIONS);
     let paths = if directory.is_dir() { files_in(directory)? } else { Vec::new() };
     let mut regressions = Vec::new();
     for path in paths.into_iter().filter(|path| is_crash_scenario(path)) {
         let scenario = Scenario::read(&path)?;
-        if scenario.crash.command == spec.command {
+        if commands.contains(&&*scenario.crash.command) {
             regressions.push(Regression { path, scenario });
         }
     }

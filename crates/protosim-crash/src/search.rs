@@ -64,7 +64,7 @@ pub fn search(mut args: CrashArgs, environment: Environment) -> Result<CrashReco
     }
     let known = args.known.read()?;
     let stopwatch = Stopwatch::start();
-    let regressions = scenario::regressions(&args.spec)?;
+    let regressions = scenario::regressions([&args.spec.command, &environment.saved_command])?;
     if std::mem::take(&mut args.spec.needs_measuring) {
         match measure_store(&args, environment.clone())? {
             Ok(writes) => {

@@ -32,7 +32,10 @@ pub(crate) fn test_with(options: &str) -> Test {
         ..Command::default()
     };
     let host = protosim_linux::Options::default();
-    Test::new(args(options).spec, Environment { command, mounts: Vec::new(), host })
+    Test::new(
+        args(options).spec,
+        Environment { command, mounts: Vec::new(), host, saved_command: Vec::new() },
+    )
 }
 
 /// A line for each word.

@@ -197,8 +197,10 @@ impl<'a> Confirmation<'a> {
         row("logs", &logs.display().to_string());
         let run = |label: &str, plan: &Plan<'_>| -> Result<Observation> {
             let observation = attempt::run(project, plan)?;
-            fs::write(logs.join(format!("{}.log", label.replace(' ', "-"))), &observation.log)?;
-            row(label, &self.describe(&observation));
+            let secrets = &self.config.secrets;
+            let path = logs.join(format!("{}.log", label.replace(' ', "-")));
+            fs::write(path, &*secrets.redacted(&observation.log))?;
+            row(label, &secrets.redacted(&self.describe(&observation)));
             Ok(observation)
         };
 
@@ -232,6 +234,7 @@ impl<'a> Confirmation<'a> {
         {
             let share =
                 format!("{} of {}", other_symptoms.len(), counted(ATTEMPTS.into(), "attempt"));
+            let symptom = self.config.secrets.redacted(symptom);
             say(&format!("\nFAILS DIFFERENTLY  on Docker in {share}: {symptom}"));
             say("It may be the same bug. Compare the logs with `protosim replay --logs -`.");
             return Ok(Conclusion::Unconfirmed);

@@ -67,6 +67,9 @@ pub struct System {
     pub options: Vec<String>,
     /// The command line under test, if there is one. Its scenarios have it in `cluster.command`.
     pub tested_command: Option<String>,
+    /// Gives the command of a stored scenario the form of [`Self::tested_command`], which has
+    /// placeholders for the secrets of the present environment.
+    pub conceal_command: fn(String) -> String,
     /// Further options for the second process, in which a sweep repeats some seeds.
     pub cross_check_options: Vec<&'static str>,
     /// How explanations present the steps of a node.
@@ -154,6 +157,7 @@ impl System {
             mutation: None,
             may_reuse: false,
             tested_command: None,
+            conceal_command: std::convert::identity,
             wait_max: None,
             purpose: Purpose::default(),
             is_trial: false,

@@ -9,6 +9,7 @@ use protosim_cluster::circumstance::NetworkFaultKind;
 use protosim_cluster::config::{Faults, Hostility};
 use protosim_cluster::scenario::Programs;
 use protosim_commands::DEFAULT_RUN_LIMIT;
+use protosim_config::{conceal, reveal};
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::command::argument;
 use protosim_engine::engine::Span;
@@ -184,7 +185,7 @@ impl TestArgs {
 
     /// The options that describe the simulated machine.
     pub(crate) fn command_args(&self) -> CommandArgs {
-        let words = self.words.iter().map(|word| argument(word.as_ref()));
+        let words = self.words.iter().map(|word| argument(conceal(word).as_ref()));
         CommandArgs {
             line: Some(Vec::from_iter(words).join(" ")),
             within: self.within,
@@ -247,6 +248,7 @@ impl CommandArgs {
                 args.services = recorded_services(&file).unwrap_or_default();
             }
         }
+        args.line = args.line.map(concealed_line);
         args
     }
 
@@ -276,7 +278,7 @@ impl CommandArgs {
         if words.is_empty() {
             return Err("the test command is empty".into());
         }
-        Ok(words)
+        words.iter().map(|word| reveal(word)).collect()
     }
 
     pub(crate) fn within(&self) -> Span {
@@ -319,10 +321,20 @@ impl CommandArgs {
             words.push("--web-races".to_owned());
         }
         for source in &self.services {
-            words.extend(["--service".to_owned(), source.to_string()]);
+            words.extend(["--service".to_owned(), conceal(&source.to_string())]);
         }
         words
     }
+}
+
+/// A command line with placeholders for the credentials in it. Any other line stays as it is.
+pub(crate) fn concealed_line(line: String) -> String {
+    let words = shlex::split(&line).unwrap_or_default();
+    let concealed = Vec::from_iter(words.iter().map(|word| conceal(word)));
+    if concealed == words {
+        return line;
+    }
+    Vec::from_iter(concealed.iter().map(|word| argument(word.as_ref()))).join(" ")
 }
 
 fn parse_network_fault(word: &str) -> Result<NetworkFaultKind, &'static str> {

@@ -56,6 +56,7 @@ mod round_trips;
 mod runtimes;
 mod sanitizers;
 mod schedules;
+mod secrets;
 mod services;
 mod settings;
 mod short_jobs;

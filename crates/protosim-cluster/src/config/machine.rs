@@ -90,8 +90,8 @@ pub struct MachineConfig {
     pub children_may_crash: bool,
     /// What the machine logs when it becomes the leader.
     pub leader: Option<Regex>,
-    /// The values that the machine's programs inherit from the host, and that no report may show.
-    pub secrets: Secrets,
+    /// The secrets of the whole cluster, because any machine can learn them from another.
+    pub secrets: Arc<Secrets>,
     /// What the machine must not log.
     pub forbidden: Vec<Regex>,
     /// The faults that seeds may draw for the machine.

@@ -9,7 +9,7 @@
 //! - `date`: the day of the boot.
 //! - `health`: the built-in properties that a test can turn off.
 //! - `load`: how much work the clients do, and for how long.
-//! - `secrets`: the inherited values that reports must not show.
+//! - `secrets`: the values that reports must not show.
 
 mod allowed;
 mod container;
@@ -94,6 +94,8 @@ pub struct Config {
     pub command: Option<String>,
     /// The servers that this command needs, as the user has named them.
     pub services: Vec<String>,
+    /// The values that nothing may store. [`Config::hide`] sets them.
+    pub secrets: Arc<Secrets>,
 }
 
 /// The advice in error messages, which depends on how the user has described the cluster.
@@ -183,6 +185,7 @@ impl Config {
             sources: Vec::new(),
             command: None,
             services: Vec::new(),
+            secrets: Arc::default(),
         }
     }
 
@@ -210,7 +213,8 @@ impl Config {
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         self.host.unlisted_tag = Some(OUTPUT_TAG);
         self.host.saves_starts = !flags.is_cold;
-        if flags.caches_boots {
+        // A cached boot has the memory of its programs.
+        if flags.caches_boots && self.secrets.is_empty() {
             match protosim_containers::cache::open() {
                 Ok(cache) => {
                     // Recording adds about a quarter to a boot, and playing it back takes a third.
@@ -230,11 +234,17 @@ impl Config {
         Ok(Arc::new(Self { flags, ..self }))
     }
 
-    /// Hides the secrets of all machines in a text that may be stored.
-    pub fn redact(&self, text: &mut String) {
-        for machine in &self.machines {
-            machine.secrets.redact(text);
+    /// Sets the secrets of the cluster and of all its machines.
+    pub fn hide(&mut self, secrets: Secrets) {
+        self.secrets = Arc::new(secrets);
+        for machine in &mut self.machines {
+            Arc::make_mut(machine).secrets = Arc::clone(&self.secrets);
         }
+    }
+
+    /// Hides the secrets in a text that may be stored.
+    pub fn redact(&self, text: &mut String) {
+        self.secrets.redact(text);
     }
 
     /// The machines that are not clients.

@@ -173,10 +173,9 @@ pub struct Violation {
 }
 
 impl Violation {
-    pub(super) fn redacted(mut self, secrets: &Secrets) -> Self {
+    fn redact(&mut self, secrets: &Secrets) {
         secrets.redact(&mut self.place);
         self.message.edit_strings(|text| secrets.redact(text));
-        self
     }
 
     pub(crate) fn at(self, at: Time) -> Finding {
@@ -209,13 +208,37 @@ impl Event {
         Self::Violated(Box::new(Violation { kind, property: TEST, test, place, message }))
     }
 
-    /// Hides the secrets in a violation or a mark that a program has reported.
+    /// Hides the secrets in the event, apart from the data that oracles judge.
+    #[expect(clippy::match_same_arms, reason = "the groups have different reasons")]
     pub(super) fn redacted(mut self, secrets: &Secrets) -> Self {
-        if let Self::Violated(violation) = self {
-            return Self::Violated(Box::new(violation.redacted(secrets)));
-        }
-        if let Self::Mark { name, .. } = &mut self {
-            secrets.redact(name);
+        match &mut self {
+            Self::Violated(violation) => violation.redact(secrets),
+            Self::Sent(commands) => commands.iter_mut().for_each(|(_, text)| secrets.redact(text)),
+            Self::Returned(Answer::Failed(text))
+            | Self::GaveUp(text)
+            | Self::Started(text)
+            | Self::Syncing(text)
+            | Self::Damaged(text)
+            | Self::Noted(text)
+            | Self::Mark { name: text, .. }
+            | Self::Aborted(text) => secrets.redact(text),
+            // These were redacted where they arose, because other state has the same text.
+            Self::Logged(_)
+            | Self::CrashPoint(_)
+            | Self::Request { .. }
+            | Self::Reply { .. }
+            | Self::HttpRequest(_)
+            | Self::Shown(..) => {}
+            // Workloads read these, so reports redact them when they turn them into text.
+            Self::Invoked { .. }
+            | Self::Returned(Answer::Ok(_))
+            | Self::WorkArrived(_)
+            | Self::JobStarted(_)
+            | Self::JobFailed(..)
+            | Self::Reported { .. }
+            | Self::Unsynced(_)
+            | Self::Lost(_) => {}
+            Self::Commanded | Self::Leads | Self::Ready | Self::Renamed | Self::Reached(_) => {}
         }
         self
     }

@@ -164,7 +164,6 @@ impl Report {
         let message = Description::new(format!("{tool} reports an error on {machine}: {place}"))
             .with(Part::log(&self.lines));
         Violation { kind: FindingKind::Safety, property: SANITIZER, test: None, place, message }
-            .redacted(&config.secrets)
     }
 
     fn locations(&self) -> Vec<String> {

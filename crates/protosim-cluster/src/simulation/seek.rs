@@ -100,7 +100,7 @@ pub(super) fn seek(
     let cluster = Arc::clone(&world.monitor().cluster);
     let config = &cluster.config;
     let suite = &cluster.workloads[0];
-    let secrets = &config.machines[config.first_client().index()].secrets;
+    let secrets = &config.secrets;
 
     let mut kept_at = coarse_time();
     let mut opened_at = world.now();

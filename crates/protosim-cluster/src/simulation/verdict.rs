@@ -69,17 +69,14 @@ impl Simulation {
             None => judge(&mut run, ended.and_then(Result::err), &judgement, steps, &mut extent),
         };
         let mut suspects = Vec::new();
-        if let Verdict::Fail(finding) = &mut verdict {
-            if !controls.is_trial {
-                let notes = &run.world.monitor().notes;
-                suspects = notes.transcript.suspects(&cluster.config, finding);
-                add_context(finding, run.world, &scenario, extent.has_booted);
-            }
-            redact(finding, &cluster.config);
+        if let Verdict::Fail(finding) = &mut verdict
+            && !controls.is_trial
+        {
+            let notes = &run.world.monitor().notes;
+            suspects = notes.transcript.suspects(&cluster.config, finding);
+            add_context(finding, run.world, &scenario, extent.has_booted);
         }
-        for finding in &mut further {
-            redact(finding, &cluster.config);
-        }
+        redact(&mut verdict, &mut further, &cluster.config);
 
         let (outcome, watch) = run.finish(verdict, controls);
         // The engine's own marks are about its disks and clocks, which machines do not use.
@@ -90,6 +87,7 @@ impl Simulation {
         let tests = take_test_results(&mut judgement, &scenario, pause);
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
+        properties.iter_mut().for_each(|property| cluster.config.redact(&mut property.text));
         outcome.programs = Some(Box::new(ProgramDetails {
             fails_for_all_seeds: !extent.has_booted
                 && has_one_boot(&cluster)
@@ -222,9 +220,17 @@ fn add_context(finding: &mut Finding, world: &mut World, scenario: &Scenario, ha
     message.extend(hint.map(Part::prose));
 }
 
-fn redact(finding: &mut Finding, config: &Config) {
-    finding.message.edit_strings(|text| config.redact(text));
-    config.redact(&mut finding.place);
+fn redact(verdict: &mut Verdict, further: &mut [Finding], config: &Config) {
+    let redact_finding = |finding: &mut Finding| {
+        finding.message.edit_strings(|text| config.redact(text));
+        config.redact(&mut finding.place);
+    };
+    match verdict {
+        Verdict::Pass => {}
+        Verdict::Fail(finding) => redact_finding(finding),
+        Verdict::Unknown(reason) => config.redact(reason),
+    }
+    further.iter_mut().for_each(redact_finding);
 }
 
 /// How many of the scenario's drawn requests the clients have begun.

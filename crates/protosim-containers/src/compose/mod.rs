@@ -10,6 +10,7 @@
 
 mod build;
 mod declared;
+mod inputs;
 mod keys;
 mod merge;
 mod model;
@@ -25,6 +26,7 @@ mod volumes;
 mod yaml;
 
 pub use self::declared::{DeclaredService, declared_services};
+pub use self::inputs::Inputs;
 pub use self::model::{
     Condition, Membership, Mount, MountSource, Ownership, Port, Resolver, Restart, Service, Tmpfs,
 };

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use super::inputs::Inputs;
 use super::yaml::SourceLocation;
 use crate::image::{Build, HealthCheck};
 
@@ -28,6 +29,8 @@ pub struct Service {
     pub command: Option<Vec<String>>,
     /// The service's variables. One without a value is removed from those of the image.
     pub environment: BTreeMap<String, Option<String>>,
+    /// The service's values that may be secret.
+    pub inputs: Inputs,
     /// The service's working directory.
     pub directory: Option<String>,
     /// `USER` or `USER:GROUP`.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::model::{Restart, Service};
 use super::variables::{self, Variables};
 use super::yaml::{Node, Value};
-use super::{build, keys, network, volumes};
+use super::{build, inputs, keys, network, volumes};
 use crate::Result;
 use crate::image::HealthCheck;
 
@@ -74,6 +74,7 @@ pub(super) fn read(
         service.limits.insert(name.clone(), [value("soft")?, value("hard")?]);
     }
     network::read(node, document, &mut service)?;
+    service.inputs = inputs::read(node, document, variables, service.environment.clone())?;
     Ok(service)
 }
 

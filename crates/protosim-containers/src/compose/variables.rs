@@ -24,6 +24,7 @@ pub(super) fn interpolate(node: &mut Node, variables: &Variables) -> Result<usiz
         Value::Text(text) => {
             let expanded = expand(text, variables).map_err(|error| node.location.locate(error))?;
             node.location.unset = first_unset(text, variables).map(Into::into);
+            node.location.inputs = super::inputs::in_text(text, &expanded, variables);
             *text = expanded;
             return Ok(text.len());
         }

@@ -173,7 +173,11 @@ fn bind(item: &Node, path: PathBuf) -> Result<MountSource> {
 }
 
 /// The file of a secret or a config. As in Compose, a `file` keeps its own owner and mode.
-fn contents(definition: &Node, ownership: Ownership, variables: &Variables) -> Result<MountSource> {
+pub(super) fn contents(
+    definition: &Node,
+    ownership: Ownership,
+    variables: &Variables,
+) -> Result<MountSource> {
     if let Some(file) = definition.get("file") {
         let path = file.path()?;
         if !path.exists() {

@@ -43,6 +43,8 @@ pub struct SourceLocation {
     mark: Mark,
     /// A variable in the value here that is not set. It is the likely cause of any error.
     pub(super) unset: Option<Arc<str>>,
+    /// The variables that the value here has taken, with their values.
+    pub(super) inputs: Arc<[(String, String)]>,
 }
 
 impl SourceLocation {
@@ -115,8 +117,11 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
     let mut anchors = BTreeMap::<String, Node>::new();
     let mut copied_bytes = 0;
     for event in parse_events(&file)? {
-        let location =
-            SourceLocation { file: Arc::clone(&file), mark: event.start_mark, unset: None };
+        let location = SourceLocation {
+            file: Arc::clone(&file),
+            mark: event.start_mark,
+            ..SourceLocation::default()
+        };
         let mut node = Node { location, ..Node::default() };
         if open.len() > DEPTH_MAX || copied_bytes > COPIED_BYTES_MAX {
             return Err(node.error("the file is too complex").hint("use fewer aliases and levels"));
@@ -171,8 +176,11 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
 /// Runs the YAML parser over a whole file.
 fn parse_events(file: &Arc<File>) -> Result<Vec<Event>> {
     let invalid = |mark: Option<Mark>, problem: &str| {
-        let location =
-            SourceLocation { file: Arc::clone(file), mark: mark.unwrap_or_default(), unset: None };
+        let location = SourceLocation {
+            file: Arc::clone(file),
+            mark: mark.unwrap_or_default(),
+            ..SourceLocation::default()
+        };
         location.locate(Diagnostic::new(problem).within("invalid YAML"))
     };
 

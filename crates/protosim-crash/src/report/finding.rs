@@ -132,7 +132,9 @@ impl CrashFinding {
 
     pub(super) fn quotations(&mut self) -> impl Iterator<Item = &mut String> {
         let calls = self.window.iter_mut().map(|call| &mut call.text);
-        self.evidence.iter_mut().chain([&mut self.example]).chain(calls)
+        let texts = [&mut self.example, &mut self.explanation, &mut self.fix];
+        let lists = self.evidence.iter_mut().chain(&mut self.paths).chain(&mut self.proof);
+        lists.chain(texts).chain(calls)
     }
 }
 

@@ -90,9 +90,15 @@ impl CrashRecord {
         Self { format: FORMAT, kind: "crash", searched, exit_code, wall_ns, ..self }
     }
 
-    /// The lines that quote programs, which may print secrets.
+    /// The lines that quote programs or name their files, and so may have secrets.
     pub fn quotations(&mut self) -> impl Iterator<Item = &mut String> {
-        self.findings.iter_mut().flat_map(CrashFinding::quotations).chain(&mut self.caveats)
+        let own = [&mut self.caveats, &mut self.incomplete, &mut self.changed];
+        self.findings.iter_mut().flat_map(CrashFinding::quotations).chain(own.into_iter().flatten())
+    }
+
+    /// The words of the commands that are saved with the findings.
+    pub fn saved_words(&mut self) -> impl Iterator<Item = &mut String> {
+        self.findings.iter_mut().flat_map(|finding| finding.scenario.crash.words_mut())
     }
 }
 

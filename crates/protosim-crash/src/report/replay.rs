@@ -25,7 +25,7 @@ pub struct ReplayRecord {
     fault: Option<String>,
     problem: Option<Problem>,
     /// What was wrong after the fault. These lines quote programs, which may print secrets.
-    pub evidence: Vec<String>,
+    pub(crate) evidence: Vec<String>,
 }
 
 impl ReplayRecord {
@@ -44,6 +44,11 @@ impl ReplayRecord {
     pub(crate) fn unknown(reason: String) -> Self {
         let passed = Self::new(String::new(), None, false);
         Self { exit_code: Verdict::UNKNOWN, fault: None, evidence: vec![reason], ..passed }
+    }
+
+    /// The lines that quote programs or name their files, and so may have secrets.
+    pub fn quotations(&mut self) -> impl Iterator<Item = &mut String> {
+        self.evidence.iter_mut().chain(&mut self.fault)
     }
 
     /// The report, with colors.

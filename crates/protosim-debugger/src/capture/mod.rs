@@ -14,6 +14,7 @@ use std::io::{self, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use protosim_cluster::config::Secrets;
 use protosim_cluster::machine::{Event, Machine};
 use protosim_cluster::observer::{PacketStage, RunEvent};
 use protosim_cluster::tap::{Inspector, Tap, warn_incomplete};
@@ -48,11 +49,13 @@ pub(crate) struct Recording {
     inspection: Option<Arc<Inspection>>,
     /// `None` during the boot.
     boot_duration: Option<Span>,
+    secrets: Arc<Secrets>,
 }
 
 impl Recording {
     pub(crate) fn new(outputs: Outputs, inspection: Option<Arc<Inspection>>) -> Self {
-        let mut recording = Self { outputs, inspection, boot_duration: None };
+        let mut recording =
+            Self { outputs, inspection, boot_duration: None, secrets: Arc::default() };
         recording.restart();
         recording
     }
@@ -77,6 +80,7 @@ impl Recording {
     fn syscalls(&mut self, now: Time, machine: &Machine, calls: &[String]) {
         let prefix = self.line_prefix(now, &machine.supervisor.config.name);
         for call in calls {
+            let call = self.secrets.redacted(call);
             self.outputs.strace.write(format!("{prefix} {call}\n").as_bytes());
         }
     }
@@ -86,7 +90,9 @@ impl Recording {
             return;
         }
         // A message between agents can be too long for IPv4. The capture then omits it.
-        if let Some(record) = pcap::record(EPOCH.as_ns() + self.since_boot(now), packet) {
+        let data = self.secrets.masked_payload(packet.data());
+        let time = EPOCH.as_ns() + self.since_boot(now);
+        if let Some(record) = pcap::record(time, packet.header(), &data) {
             self.outputs.pcap.write(&record);
         }
     }
@@ -100,6 +106,10 @@ impl Tap for Recording {
 
     fn records_syscalls(&self) -> bool {
         self.outputs.strace.is_open()
+    }
+
+    fn hide(&mut self, secrets: Arc<Secrets>) {
+        self.secrets = secrets;
     }
 
     fn restart(&mut self) {

@@ -9,7 +9,7 @@ use etherparse::icmpv4::DestUnreachableHeader;
 use etherparse::{
     Icmpv4Type, IpHeaders, PacketBuilder, PacketBuilderStep, TcpHeader, TcpOptionElement,
 };
-use protosim_kernel::{Control, Header, Packet, Transport};
+use protosim_kernel::{Control, Header, Transport};
 
 const TIME_TO_LIVE: u8 = 64;
 
@@ -31,10 +31,10 @@ pub(super) fn file_header() -> Vec<u8> {
 }
 
 /// A packet with its timestamp and its length. `None` if it is too long for IPv4.
-pub(super) fn record(unix_nanos: u64, packet: &Packet) -> Option<Vec<u8>> {
+pub(super) fn record(unix_nanos: u64, header: Header, payload: &[u8]) -> Option<Vec<u8>> {
     const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
-    let bytes = encode(packet.header(), packet.data())?;
+    let bytes = encode(header, payload)?;
     // Nothing is truncated, so the captured length equals the original one.
     let length = bytes.len() as u64;
     let fields = [unix_nanos / NANOS_PER_SECOND, unix_nanos % NANOS_PER_SECOND, length, length];
@@ -104,6 +104,8 @@ fn set_window(tcp: &mut TcpHeader, bytes: u32) {
 mod tests {
     use std::net::SocketAddrV4;
 
+    use protosim_kernel::Packet;
+
     use super::*;
 
     fn hex(source_port: u16, transport: Transport, payload: &[u8]) -> String {
@@ -153,9 +155,8 @@ mod tests {
 
     #[test]
     fn message_that_is_too_long_for_ipv4_has_no_record() {
-        let message =
-            |size| Packet::datagram(Ipv4Addr::LOCALHOST, Ipv4Addr::LOCALHOST, vec![0; size]);
-        assert!(record(0, &message(65_507)).is_some());
-        assert!(record(0, &message(65_508)).is_none());
+        let header = Packet::datagram(Ipv4Addr::LOCALHOST, Ipv4Addr::LOCALHOST, vec![]).header();
+        assert!(record(0, header, &vec![0; 65_507]).is_some());
+        assert!(record(0, header, &vec![0; 65_508]).is_none());
     }
 }

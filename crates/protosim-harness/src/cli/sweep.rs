@@ -213,7 +213,7 @@ impl SweepArgs {
             if regressions::is_crash_scenario(&path) {
                 continue;
             }
-            let command = regressions::tested_command(&path);
+            let command = regressions::tested_command(&path).map(system.conceal_command);
             if command != system.tested_command {
                 let owner = command.as_deref().unwrap_or("protosim.toml");
                 print_diagnostic(&format!("skipping {}: it belongs to `{owner}`", path.display()));

@@ -78,6 +78,7 @@ impl TestCommand {
             let mut system = System::with_options::<Programs>(cluster, options);
             system.options.push(format!("--plan={}", self.plan_file.display()));
             system.tested_command = Some(self.args.line());
+            system.conceal_command = crate::args::concealed_line;
             system
         };
         let mut suite = self.suite.clone();

@@ -66,6 +66,6 @@ impl Simulator for ClusterSimulator<'_> {
 
     fn native_command(&self, order: &Order) -> Option<String> {
         let config = &self.cluster.config;
-        self.command.native_command(order, &config.machines[config.first_client().index()].secrets)
+        self.command.native_command(order, &config.secrets)
     }
 }

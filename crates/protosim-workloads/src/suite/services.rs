@@ -23,6 +23,7 @@ impl std::str::FromStr for ServiceSource {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = &protosim_config::reveal(text).map_err(|error| error.to_string())?;
         match text.parse() {
             Ok(service) => Ok(Self::Known(service)),
             Err(_) if Path::new(text).is_file() => Ok(Self::Compose(text.to_owned())),

@@ -11,6 +11,7 @@ use protosim_cluster::config::{
 use protosim_cluster::scenario::Order;
 use protosim_cluster::suite::TakeInventory;
 use protosim_config::HostEnvironment;
+use protosim_config::conceal;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Span};
 
@@ -90,18 +91,11 @@ impl Standalone {
         host: &HostEnvironment,
         flags: Flags,
     ) -> Result<Arc<Cluster>, Diagnostic> {
-        let mut secrets = host.secrets();
-        secrets.exempt(&declared_names::of_project(host.directory.as_ref()));
-        // The name of a package precedes the names of its tests.
-        for launch in &self.launches {
-            secrets.exempt(&launch.prefix);
-        }
         let mut machine = MachineConfig {
             mounts: host.mounts(),
             directories: DIRECTORIES.map(str::to_owned).into(),
             files: std::mem::take(&mut self.files),
             children_may_crash: true,
-            secrets,
             ..MachineConfig::client(NAME, 0, 0)
         };
         if self.web_races {
@@ -116,10 +110,18 @@ impl Standalone {
             }
         }
         let mut config = with_services(machine, &self.services, host, &flags)?;
+        let mut secrets = host.secrets();
+        secrets.extend(&config.secrets);
+        secrets.exempt(&declared_names::of_project(host.directory.as_ref()));
+        // The name of a package precedes the names of its tests.
+        for launch in &self.launches {
+            secrets.exempt(&launch.prefix);
+        }
+        config.hide(secrets);
         config.load.races =
             self.web_races.then_some(RaceSettings { dump: None, mixes_with_faults: false });
         config.command = Some(self.command);
-        config.services = self.services.iter().map(ToString::to_string).collect();
+        config.services = self.services.iter().map(|source| conceal(&source.to_string())).collect();
         config.faults.kinds = vec![FaultKind::Delay];
         config.faults.max_delay = self.max_delay;
         config.faults.hostility = self.hostility;
@@ -176,7 +178,7 @@ fn with_services(
     if sources.is_empty() {
         return Ok(Config::new(REMEDIES, vec![client], TIMEOUT));
     }
-    let Config { machines, names, recovery, host: options, sources, .. } =
+    let Config { machines, names, recovery, host: options, sources, secrets, .. } =
         services::servers(sources, &host.variables, host.directory.as_ref(), flags)?;
     client.after = NodeIndex::first(names.servers).collect();
     // The services are not under test, so no survey needs to look at them.
@@ -184,7 +186,7 @@ fn with_services(
         .into_iter()
         .map(|server| MachineConfig { faults: Vec::new(), ..Arc::unwrap_or_clone(server) });
     let all = servers.chain([client]).collect();
-    let mut config = Config { recovery, sources, ..Config::new(REMEDIES, all, TIMEOUT) };
+    let mut config = Config { recovery, sources, secrets, ..Config::new(REMEDIES, all, TIMEOUT) };
     let is_overlaid =
         |path: &String| host.overlays.iter().any(|outer| Path::new(path).starts_with(outer));
     config.host.shared.extend(options.shared.into_iter().filter(|path| !is_overlaid(path)));

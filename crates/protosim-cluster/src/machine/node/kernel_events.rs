@@ -42,7 +42,7 @@ impl Node {
                 machine.supervisor.config.secrets.redact(&mut text);
                 execution.push_line(stream, text);
             }
-            kernel::Event::Line { job, stream, text } => self.on_line(job, stream, text),
+            kernel::Event::Line { job, stream, text } => self.on_line(job, stream, &text),
             kernel::Event::Exited { job, exit } => {
                 if self.exec_job == Some(job) {
                     self.exec_job = None;
@@ -62,10 +62,7 @@ impl Node {
                 let name = format!("{NOT_SIMULATED}{what}");
                 machine.emit(Event::Mark { name, is_reached: true });
             }
-            kernel::Event::Syncing(mut path) => {
-                machine.supervisor.config.secrets.redact(&mut path);
-                machine.emit(Event::Syncing(path));
-            }
+            kernel::Event::Syncing(path) => machine.emit(Event::Syncing(path)),
             kernel::Event::CrashPoint(point) => self.on_crash_point(&point),
             kernel::Event::Reached(location) => {
                 self.crash_point = Some(format!("at `{location}`"));
@@ -94,9 +91,8 @@ impl Node {
         for agent in &mut self.agents {
             agent.on_assertion(job, text);
         }
-        let config = &self.machine.supervisor.config;
-        if let Some(event) = assertions::read(&config.name, text) {
-            self.machine.emit(event.redacted(&config.secrets));
+        if let Some(event) = assertions::read(&self.machine.supervisor.config.name, text) {
+            self.machine.emit(event);
         }
     }
 
@@ -146,24 +142,23 @@ impl Node {
     }
 
     /// A line is a client's report of a violation, a message for an agent, or else a log line.
-    fn on_line(&mut self, job: kernel::Job, stream: Stream, mut text: String) {
+    fn on_line(&mut self, job: kernel::Job, stream: Stream, text: &str) {
         if self.supervisor().config.is_mock
             && stream == Stream::Stdout
-            && self.on_mock_line(job, &text)
+            && self.on_mock_line(job, text)
         {
             return;
         }
-        if self.run_context.config.load.background.is_some() && self.on_job_line(&text) {
+        if self.run_context.config.load.background.is_some() && self.on_job_line(text) {
             return;
         }
         let Self { machine, agents, .. } = self;
         let config = &machine.supervisor.config;
         if config.is_client()
-            && let Some(event) = assertions::verdict(config, &text)
+            && let Some(event) = assertions::verdict(config, text)
         {
-            machine.emit(event.redacted(&config.secrets));
-        } else if !agents.iter_mut().any(|agent| agent.on_line(machine, job, stream, &text)) {
-            machine.supervisor.config.secrets.redact(&mut text);
+            machine.emit(event);
+        } else if !agents.iter_mut().any(|agent| agent.on_line(machine, job, stream, text)) {
             machine.supervisor.report_unbuffered(&machine.kernel, job, stream);
             machine.supervisor.on_line(machine.uptime, job, text);
         }

@@ -68,7 +68,7 @@ impl Node {
             self.run_context.warn(sign);
         }
         for event in self.machine.supervisor.events.drain(..) {
-            context.event(event);
+            context.event(event.redacted(&self.run_context.config.secrets));
         }
         for mut packet in packets {
             self.send(&mut packet, context);

@@ -25,7 +25,10 @@ const DISK_ERRORS: [&str; 2] = ["no space left on device", "input/output error"]
 
 impl Supervisor {
     /// Takes a line that a program has printed at `now`, on the machine's monotonic clock.
-    pub(crate) fn on_line(&mut self, now: u64, job: Job, line: String) {
+    ///
+    /// The user's patterns see the line as it was `printed`. All that is kept lacks its secrets.
+    pub(crate) fn on_line(&mut self, now: u64, job: Job, printed: &str) {
+        let line = self.config.secrets.redacted(printed).into_owned();
         if let Some((name, value)) = line.strip_prefix(FACT).and_then(|fact| fact.split_once('=')) {
             self.on_fact(job, name, value);
             return;
@@ -49,7 +52,7 @@ impl Supervisor {
         }
 
         let is_service = matches!(purpose, Some(Purpose::Service(_)));
-        let service_logs = |pattern: &regex::Regex| is_service && pattern.is_match(&line);
+        let service_logs = |pattern: &regex::Regex| is_service && pattern.is_match(printed);
         if let Some(task) = self.tasks.get_mut(&job)
             && self.config.ready.log.as_ref().is_some_and(service_logs)
         {
@@ -60,7 +63,7 @@ impl Supervisor {
             }
         }
         let leads = self.config.leader.as_ref().is_some_and(service_logs);
-        let violation = self.check_forbidden(&line);
+        let violation = self.check_forbidden(printed, &line);
 
         self.events.push(Event::Logged(line));
         if leads {
@@ -83,15 +86,15 @@ impl Supervisor {
         }
     }
 
-    fn check_forbidden(&self, line: &str) -> Option<Event> {
+    fn check_forbidden(&self, printed: &str, line: &str) -> Option<Event> {
         // A program is right to complain about a corrupt file.
         if self.has_corrupt_file {
             return None;
         }
         let config = &self.config;
-        let pattern = config.forbidden.iter().find(|pattern| pattern.is_match(line))?;
+        let pattern = config.forbidden.iter().find(|pattern| pattern.is_match(printed))?;
         // It is also right to report the error that a fault has given it.
-        let is_quoted = |error: &&str| line.to_lowercase().contains(error);
+        let is_quoted = |error: &&str| printed.to_lowercase().contains(error);
         if self.has_seen_disk_error && DISK_ERRORS.iter().any(is_quoted) {
             return None;
         }

@@ -1,0 +1,360 @@
+//! Keeps secrets, such as the values of environment variables, out of everything that a run stores.
+//!
+//! A program may print a token, and a test runner may escape it, or print half of it. So a value is
+//! replaced by `${NAME}` wherever it appears, and so is any long fragment of it. Texts are searched
+//! both as they are and [without their escapes](unescape).
+//!
+//! The name of a test is more than output: it identifies the test in scenarios, signatures and the
+//! history, and the test runner must get it back. Two rules keep such names usable:
+//!
+//! - Text that the project itself uses as a name is [no secret](Secrets::exempt). So a branch that
+//!   is named after a test changes nothing.
+//! - A real secret in a name, such as a parameter of the test, gets a placeholder that
+//!   [can be expanded again](Secrets::redact_name).
+
+mod shortened;
+#[cfg(test)]
+mod tests;
+mod unescape;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use self::unescape::{Unescaped, unescape};
+
+/// Shorter values, such as `1` or `true`, occur in any output by chance.
+const MIN_VALUE: usize = 6;
+
+/// A value may be this short without its quotes and backslashes.
+const MIN_UNESCAPED: usize = 3;
+
+/// The shortest fragment that is hidden wherever it appears.
+const FRAGMENT: usize = 12;
+
+/// Where a secret is in a text, and the name of its variable.
+type Match<'a> = (Range<usize>, &'a str);
+
+#[derive(Clone)]
+struct Pattern {
+    text: String,
+    variable: String,
+}
+
+/// The strings that must not be stored.
+#[derive(Clone, Default)]
+pub struct Secrets {
+    /// The patterns by their first two bytes.
+    patterns: BTreeMap<u16, Vec<Pattern>>,
+    /// For each pair of bytes, whether it has patterns. Every byte of output is looked up here.
+    /// Empty if there are none.
+    has_patterns: Vec<bool>,
+    /// The credentials without their escapes.
+    credentials: Vec<Pattern>,
+    /// The value of each variable.
+    values: BTreeMap<String, String>,
+    /// The files of the host that hold secrets, without symbolic links in their paths.
+    files: BTreeSet<PathBuf>,
+}
+
+impl Secrets {
+    /// Hides a `value` that may be secret or may contain a secret, such as a URL: the whole value,
+    /// each of its lines, and the long fragments of its words.
+    pub fn add(&mut self, variable: &str, value: &str) {
+        self.values.entry(variable.to_owned()).or_insert_with(|| value.to_owned());
+        // Output is redacted line by line.
+        for line in value.lines().chain([value]) {
+            self.add_text(variable, line.trim());
+        }
+        let is_separator =
+            |letter: char| !letter.is_ascii_alphanumeric() && !"+-_".contains(letter);
+        for fragment in value.split(is_separator).flat_map(fragments) {
+            self.add_text(variable, fragment);
+        }
+    }
+
+    /// Hides a `value` that is secret throughout, such as a password. Unlike [`Self::add`], this
+    /// covers fragments with punctuation, and the ends that remain of a shortened value.
+    pub fn add_credential(&mut self, variable: &str, value: &str) {
+        self.add(variable, value);
+        let text = unescape(value.trim());
+        for fragment in fragments(&text) {
+            self.add_pattern(variable, fragment);
+        }
+        if text.len() > MIN_VALUE && self.credentials.iter().all(|known| known.text != text) {
+            self.credentials.push(Pattern { text, variable: variable.to_owned() });
+        }
+    }
+
+    /// Notes that a file of the host holds secrets.
+    pub fn add_file(&mut self, path: &Path) {
+        self.files.extend(path.canonicalize());
+    }
+
+    /// Whether this file holds secrets. Its hash would then let anyone guess a weak password.
+    #[must_use]
+    pub fn has_file(&self, path: &Path) -> bool {
+        self.files.contains(path)
+    }
+
+    /// Also hides all that `other` hides.
+    pub fn extend(&mut self, other: &Self) {
+        for Pattern { text, variable } in other.patterns.values().flatten() {
+            self.add_pattern(variable, text);
+        }
+        self.files.extend(other.files.iter().cloned());
+        self.credentials.extend(other.credentials.iter().cloned());
+        for (variable, value) in &other.values {
+            self.values.entry(variable.clone()).or_insert_with(|| value.clone());
+        }
+    }
+
+    fn add_text(&mut self, variable: &str, text: &str) {
+        if text.len() >= MIN_VALUE {
+            self.add_pattern(variable, text);
+            self.add_pattern(variable, &unescape(text));
+        }
+    }
+
+    /// A text that several variables contain is named after the first of them.
+    fn add_pattern(&mut self, variable: &str, text: &str) {
+        if text.len() < MIN_UNESCAPED {
+            return;
+        }
+        let key = key(text.as_bytes());
+        let patterns = self.patterns.entry(key).or_default();
+        if patterns.iter().all(|pattern| pattern.text != text) {
+            patterns.push(Pattern { text: text.to_owned(), variable: variable.to_owned() });
+        }
+        self.has_patterns.resize(1 << u16::BITS, false);
+        self.has_patterns[usize::from(key)] = true;
+    }
+
+    /// Stops hiding the values and fragments that occur in `public`.
+    pub fn exempt(&mut self, public: &str) {
+        let mut found = BTreeSet::new();
+        for text in [public, &unescape(public)] {
+            found.extend(self.occurrences(text).map(|(range, _)| text[range].to_owned()));
+        }
+        self.credentials.retain(|pattern| !found.contains(&pattern.text));
+        self.patterns.retain(|_, patterns| {
+            patterns.retain(|pattern| !found.contains(&pattern.text));
+            !patterns.is_empty()
+        });
+    }
+
+    /// Whether there is nothing to hide.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.patterns.is_empty()
+    }
+
+    /// Replaces each secret by the name of its variable.
+    pub fn redact(&self, text: &mut String) {
+        if let Cow::Owned(redacted) = self.redacted(text) {
+            *text = redacted;
+        }
+    }
+
+    /// The text with the name of its variable in place of each secret.
+    #[must_use]
+    pub fn redacted<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        self.replace(text, |_, variable| format!("${{{variable}}}"))
+    }
+
+    /// Redacts all strings in a JSON value, including its keys.
+    pub fn redact_json(&self, value: &mut Value) {
+        match value {
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
+            Value::String(text) => self.redact(text),
+            Value::Array(items) => items.iter_mut().for_each(|item| self.redact_json(item)),
+            Value::Object(fields) => {
+                for (mut name, mut field) in std::mem::take(fields) {
+                    self.redact(&mut name);
+                    self.redact_json(&mut field);
+                    fields.insert(name, field);
+                }
+            }
+        }
+    }
+
+    /// Like [`Self::redacted`], for the data of a packet. It need not be text, and a secret may
+    /// begin in the previous packet or end in the next one.
+    #[must_use]
+    pub fn redacted_payload(&self, data: &[u8]) -> Vec<u8> {
+        let mut redacted = data.to_vec();
+        for (range, variable) in self.find_in_payload(data).into_iter().rev() {
+            redacted.splice(range, format!("${{{variable}}}").into_bytes());
+        }
+        redacted
+    }
+
+    /// The data of a packet with an asterisk for each byte of a secret, so that its length stays.
+    #[must_use]
+    pub fn masked_payload(&self, data: &[u8]) -> Vec<u8> {
+        let mut masked = data.to_vec();
+        for (range, _) in self.find_in_payload(data) {
+            masked[range].fill(b'*');
+        }
+        masked
+    }
+
+    /// Replaces each secret in the name of a test by the part of the variable that it is, in Bash's
+    /// notation: `${TOKEN:0}` is the whole value, and `${TOKEN:4:12}` is 12 bytes from offset 4.
+    ///
+    /// [`Self::expand_name`] reverses this, unless the test runner has escaped the secret. Such a
+    /// secret is no part of any value, and becomes a plain `${TOKEN}`.
+    #[must_use]
+    pub fn redact_name(&self, name: &str) -> String {
+        let placeholder = |secret: &str, variable: &str| {
+            self.placeholder(secret).unwrap_or_else(|| format!("${{{variable}}}"))
+        };
+        self.replace(name, placeholder).into_owned()
+    }
+
+    /// The name that the test runner knows, for a result of [`Self::redact_name`].
+    #[must_use]
+    pub fn expand_name(&self, name: &str) -> String {
+        let mut expanded = String::new();
+        let mut rest = name;
+        while let Some((before, after)) = rest.split_once("${") {
+            expanded += before;
+            if let Some((placeholder, tail)) = after.split_once('}')
+                && let Some(secret) = self.expand(placeholder)
+            {
+                expanded += secret;
+                rest = tail;
+            } else {
+                expanded += "${";
+                rest = after;
+            }
+        }
+        expanded + rest
+    }
+
+    /// Refers to the shortest value that contains the secret, such as a password rather than a URL.
+    fn placeholder(&self, secret: &str) -> Option<String> {
+        let containing = self.values.iter().filter(|(_, value)| value.contains(secret));
+        let (variable, value) = containing.min_by_key(|(_, value)| value.len())?;
+        let offset = value.find(secret)?;
+        if offset + secret.len() == value.len() {
+            return Some(format!("${{{variable}:{offset}}}"));
+        }
+        Some(format!("${{{variable}:{offset}:{}}}", secret.len()))
+    }
+
+    /// The secret for the text between the braces of a placeholder. An offset is required, because
+    /// the title of a test may well contain a literal `${NAME}`.
+    fn expand(&self, placeholder: &str) -> Option<&str> {
+        let (variable, range) = placeholder.split_once(':')?;
+        let value = self.values.get(variable)?;
+        match range.split_once(':') {
+            Some((offset, length)) => {
+                value.get(offset.parse().ok()?..)?.get(..length.parse().ok()?)
+            }
+            None => value.get(range.parse().ok()?..),
+        }
+    }
+
+    /// Replaces each secret by the `placeholder` for its text and its variable.
+    fn replace<'a>(
+        &self,
+        text: &'a str,
+        placeholder: impl Fn(&str, &str) -> String,
+    ) -> Cow<'a, str> {
+        let secrets = self.find(text);
+        if secrets.is_empty() {
+            return text.into();
+        }
+        let mut redacted = String::new();
+        // All bytes before this offset are either in `redacted`, or hidden.
+        let mut done = 0;
+        for (range, variable) in secrets {
+            redacted += &text[done..range.start];
+            done = range.end;
+            redacted += &placeholder(&text[range], variable);
+        }
+        (redacted + &text[done..]).into()
+    }
+
+    fn find_in_payload(&self, data: &[u8]) -> Vec<Match<'_>> {
+        const CUT: &str = shortened::ELLIPSIS;
+        let mut secrets = Vec::new();
+        if self.is_empty() {
+            return secrets;
+        }
+        let mut offset = 0;
+        for chunk in data.utf8_chunks() {
+            let text = chunk.valid();
+            if text.len() >= MIN_VALUE {
+                let place = |index: usize| offset + index.saturating_sub(CUT.len()).min(text.len());
+                for (range, variable) in self.find(&format!("{CUT}{text}{CUT}")) {
+                    secrets.push((place(range.start)..place(range.end), variable));
+                }
+            }
+            offset += text.len() + chunk.invalid().len();
+        }
+        secrets
+    }
+
+    /// The secrets in a text, in order. Those that overlap are joined.
+    fn find(&self, text: &str) -> Vec<Match<'_>> {
+        if self.is_empty() {
+            return Vec::new();
+        }
+        let mut matches = Vec::from_iter(self.occurrences(text));
+        if let Some(reduced) = Unescaped::of(text) {
+            let ends = shortened::ends(&reduced.text, &self.credentials);
+            let found = self.occurrences(&reduced.text).chain(ends);
+            matches.extend(found.map(|(range, variable)| (reduced.origin(&range), variable)));
+        } else {
+            matches.extend(shortened::ends(text, &self.credentials));
+        }
+        matches.retain(|(range, _)| range.len() >= MIN_VALUE);
+        // Of the matches that start together, the longest names the variable.
+        matches.sort_by_key(|(range, _)| (range.start, std::cmp::Reverse(range.end)));
+
+        let mut secrets: Vec<Match<'_>> = Vec::new();
+        for (range, variable) in matches {
+            match secrets.last_mut() {
+                Some((last, _)) if range.start < last.end => last.end = last.end.max(range.end),
+                _ => secrets.push((range, variable)),
+            }
+        }
+        secrets
+    }
+
+    /// The patterns that occur literally in a text.
+    fn occurrences<'a>(&'a self, text: &str) -> impl Iterator<Item = Match<'a>> {
+        let text = text.as_bytes();
+        let has_patterns = |key: u16| self.has_patterns.get(usize::from(key)) == Some(&true);
+        let keys = text.windows(2).map(key).enumerate().filter(move |(_, key)| has_patterns(*key));
+        keys.flat_map(move |(start, key)| {
+            let patterns = self.patterns.get(&key).into_iter().flatten();
+            patterns
+                .filter(move |pattern| text[start..].starts_with(pattern.text.as_bytes()))
+                .map(move |pattern| (start..start + pattern.text.len(), &*pattern.variable))
+        })
+    }
+}
+
+impl fmt::Debug for Secrets {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Secrets").finish_non_exhaustive()
+    }
+}
+
+const fn key(bytes: &[u8]) -> u16 {
+    u16::from_le_bytes([bytes[0], bytes[1]])
+}
+
+/// All substrings of [`FRAGMENT`] bytes, extended to whole characters.
+fn fragments(text: &str) -> impl Iterator<Item = &str> {
+    let rests = text.char_indices().map(|(start, _)| &text[start..]);
+    let long = rests.take_while(|rest| rest.len() >= FRAGMENT);
+    long.map(|rest| &rest[..rest.ceil_char_boundary(FRAGMENT)])
+}
