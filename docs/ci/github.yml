@@ -17,6 +17,8 @@ permissions:
   contents: read
 env:
   SIMULATE: cargo run --release --locked --
+  # A cache cannot be replaced, so each attempt needs a key of its own.
+  CORPUS_KEY: corpus-${{ github.run_id }}-${{ github.run_attempt }}
 
 jobs:
   push:
@@ -27,6 +29,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup update --no-self-update stable
       - uses: Swatinem/rust-cache@v2
+        with: { cache-on-failure: true }
       - run: $SIMULATE sweep --duration 5m --out results
       - uses: actions/upload-artifact@v4
         if: always()
@@ -44,6 +47,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup update --no-self-update stable
       - uses: Swatinem/rust-cache@v2
+        with: { cache-on-failure: true }
       - run: $SIMULATE hashes --seeds 0..200 > ${{ matrix.machine }}.txt
       - uses: actions/upload-artifact@v4
         with: { name: "hashes-${{ matrix.machine }}", path: "${{ matrix.machine }}.txt" }
@@ -69,13 +73,15 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup update --no-self-update stable
       - uses: Swatinem/rust-cache@v2
+        with: { cache-on-failure: true }
       # The search continues from the corpus of the last night.
       - uses: actions/cache/restore@v4
-        with: { path: corpus, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
-      # Exit codes from 10 on are findings, which the next job reports.
+        with: { path: corpus, key: "${{ env.CORPUS_KEY }}", restore-keys: corpus- }
+      # The exit codes 10 to 30 are results, which the next job reports. Any other one is an error.
       - run: |
           $SIMULATE sweep --partition slice:${{ matrix.shard }}/${{ strategy.job-total }} \
-            --duration 5h --corpus corpus --out results || test $? -ge 10
+            --duration 5h --corpus corpus --out results ||
+            { code=$?; [ $code -ge 10 ] && [ $code -le 30 ] || exit $code; }
       - uses: actions/upload-artifact@v4
         if: always()
         with: { name: "shard-${{ matrix.shard }}", path: results }
@@ -89,12 +95,13 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup update --no-self-update stable
       - uses: Swatinem/rust-cache@v2
+        with: { cache-on-failure: true }
       - uses: actions/download-artifact@v4
         with: { pattern: "shard-*", path: shards }
-      - run: $SIMULATE merge shards/* --corpus corpus --out results
+      - run: $SIMULATE merge shards/*/ --corpus corpus --out results
       - uses: actions/cache/save@v4
         if: always()
-        with: { path: corpus, key: "corpus-${{ github.run_id }}" }
+        with: { path: corpus, key: "${{ env.CORPUS_KEY }}" }
       - uses: actions/upload-artifact@v4
         if: always()
         with: { name: results, path: results }

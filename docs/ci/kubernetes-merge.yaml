@@ -13,7 +13,7 @@ spec:
           image: registry.example.com/vsr-sim
           workingDir: /shards
           command: [/bin/sh, -c]
-          args: ["/vsr-sim merge shard-* --out results"]
+          args: ["/vsr-sim merge shard-*/ --out results"]
           volumeMounts:
             - { name: shards, mountPath: /shards }
       volumes:

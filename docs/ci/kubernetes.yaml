@@ -1,9 +1,12 @@
 # Kubernetes: an indexed Job of 16 pods shares the seeds. Pods that are killed continue where they
-# were. `image` needs the simulator at /vsr-sim and a shell.
+# were. This needs Kubernetes 1.33 or later, and an `image` with a shell and the simulator at /vsr-sim.
 #
 #   kubectl apply -f docs/ci/kubernetes.yaml
 #   kubectl wait --for=condition=complete --timeout=24h job/simulate
 #   kubectl apply -f docs/ci/kubernetes-merge.yaml
+#
+# If one slice keeps failing, the others finish, and the Job ends as failed instead of complete. You
+# can still merge its results, which lists the missing seeds.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -22,9 +25,19 @@ spec:
   completionMode: Indexed
   completions: 16
   parallelism: 16
+  # Each slice has its own retries. With `backoffLimit`, all 16 would share them.
+  backoffLimitPerIndex: 6
+  podFailurePolicy:
+    rules:
+      # An eviction or a preemption does not use up a retry.
+      - action: Ignore
+        onPodConditions: [{ type: DisruptionTarget, status: "True" }]
+      # The exit code 2 is a mistake in the command, which no retry can fix.
+      - action: FailJob
+        onExitCodes: { operator: In, values: [2] }
   template:
     spec:
-      restartPolicy: OnFailure
+      restartPolicy: Never
       containers:
         - name: sweep
           image: registry.example.com/vsr-sim
@@ -34,10 +47,11 @@ spec:
             - name: JOB_COMPLETIONS
               value: "16"
           command: [/bin/sh, -c]
-          # Exit codes from 10 on are findings, which `merge` reports.
+          # The exit codes 10 to 30 are results, which `merge` reports. Any other one is an error.
           args:
-            - /vsr-sim sweep --seeds 0..1000000 --partition auto
-              --out shard-$JOB_COMPLETION_INDEX --resume || test $? -ge 10
+            - /vsr-sim sweep --seeds 0..1000000 --profile mixed --partition auto
+              --out shard-$JOB_COMPLETION_INDEX --resume ||
+              { code=$?; [ $code -ge 10 ] && [ $code -le 30 ] || exit $code; }
           resources:
             requests: { cpu: "2", memory: 512Mi }
           volumeMounts:

@@ -4,7 +4,7 @@
 #
 #   mkdir -p shards
 #   job=$(sbatch --parsable docs/ci/slurm.sh)
-#   sbatch --dependency=afterany:$job --wrap 'target/release/vsr-sim merge shards/* --out results'
+#   sbatch --dependency=afterany:$job --wrap 'target/release/vsr-sim merge shards/*/ --out results'
 #
 #SBATCH --job-name=simulate
 #SBATCH --array=1-16
@@ -14,8 +14,7 @@
 SIMULATE=${SIMULATE:-target/release/vsr-sim}
 SEEDS=${SEEDS:-0..1000000}
 
-$SIMULATE sweep --seeds "$SEEDS" --partition auto --jobs "${SLURM_CPUS_ON_NODE:-1}" \
-  --out "shards/$SLURM_ARRAY_TASK_ID" --resume
-# Exit codes from 10 on are findings, which `merge` reports.
-code=$?
-[ $code -eq 0 ] || [ $code -ge 10 ]
+# The exit codes 10 to 30 are results, which `merge` reports. Any other one fails the task.
+$SIMULATE sweep --seeds "$SEEDS" --profile mixed --partition auto --jobs "${SLURM_CPUS_ON_NODE:-1}" \
+  --out "shards/$SLURM_ARRAY_TASK_ID" --resume ||
+  { code=$?; [ $code -ge 10 ] && [ $code -le 30 ] || exit $code; }
