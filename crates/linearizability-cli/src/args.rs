@@ -1,7 +1,10 @@
 //! The options of the command.
 
 use clap::{Args, ValueEnum};
-use linearizability::read::{Compare, Ending, Initial, ModelName, Nil, Order, ReadOptions};
+use linearizability::delivery::Promise;
+use linearizability::read::{
+    Assumption, Compare, Ending, Initial, ModelName, Nil, Order, ReadOptions,
+};
 use linearizability::transactions::Level;
 use std::path::PathBuf;
 
@@ -18,15 +21,23 @@ pub struct CheckArgs {
     /// the file has enough information to check.
     #[arg(long, value_name = "LEVEL")]
     pub(super) level: Option<LevelArg>,
-    /// The initial value of every key, or `absent`. By default, it is inferred from the reads.
+    /// The initial value of every key, or `absent`. By default, it may be any value.
     #[arg(long, value_name = "VALUE")]
     pub(super) initial: Option<String>,
-    /// What a read of nil means: an unknown value (the default), or a missing one.
+    /// What a read of nil means in Jepsen's formats. By default, a verdict must hold for both
+    /// meanings.
     #[arg(long, value_name = "MEANING")]
     pub(super) nil: Option<NilArg>,
     /// When two values are equal.
     #[arg(long, value_name = "HOW", default_value = "typed")]
     compare: CompareArg,
+    /// How often a queue must deliver each element.
+    #[arg(long, value_name = "PROMISE", default_value = "exactly-once")]
+    delivery: DeliveryArg,
+    /// Settle what a file leaves open. If the verdict depends on it, the output names the
+    /// choices. May be repeated.
+    #[arg(long, value_name = "READING")]
+    assume: Vec<AssumptionArg>,
     /// Map a function in the file to a known one, such as `save=write`. May be repeated.
     #[arg(long, value_name = "NAME=KNOWN", value_parser = parse_function)]
     function: Vec<(String, String)>,
@@ -46,7 +57,8 @@ pub struct CheckArgs {
     /// The number of threads. The result does not depend on it. The default is all cores.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(super) jobs: Option<u16>,
-    /// Write a report of the history as a self-contained HTML file.
+    /// Write a report of the history as a self-contained HTML file. An existing file is replaced
+    /// only if it is such a report.
     #[arg(long, value_name = "FILE")]
     pub(super) report: Option<PathBuf>,
     /// The output format.
@@ -65,9 +77,10 @@ enum ModelArg {
     Stack,
     /// A queue without an order: enqueue, dequeue, drain.
     Bag,
-    /// A lock: acquire, release.
-    #[value(alias = "mutex")]
+    /// A lock that only its holder may release: acquire, release.
     Lock,
+    /// A lock that any process may release, as in Knossos: acquire, release.
+    Mutex,
     /// A set: add, remove, contains, read.
     #[value(alias = "set-full")]
     Set,
@@ -135,6 +148,32 @@ enum CompareArg {
     Typed,
     /// Values with the same text are equal, as in a store that returns numbers as strings.
     Text,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum DeliveryArg {
+    /// No element is lost, invented or delivered twice.
+    ExactlyOnce,
+    /// No element is lost or invented, and the order is free, as in Jepsen's total-queue.
+    AtLeastOnce,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum AssumptionArg {
+    /// Each pair is a key and its value.
+    KeyedPairs,
+    /// Pairs are ordinary values.
+    PlainPairs,
+    /// A write whose return has another value than its call wrote the value of the call.
+    ValueOfCall,
+    /// A write whose return has another value than its call wrote the value of the return.
+    ValueOfReturn,
+    /// A counter or a key of transactions may have started with any value.
+    AnyFirstValue,
+    /// The `version` or `revision` of a write is its place in the order of writes.
+    OrderedVersions,
+    /// Versions and revisions say nothing about the order of writes.
+    UnorderedVersions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -206,6 +245,7 @@ pub(super) fn options(args: &CheckArgs, bytes_max: usize) -> ReadOptions {
             ModelArg::Stack => ModelName::Stack,
             ModelArg::Bag => ModelName::Bag,
             ModelArg::Lock => ModelName::Lock,
+            ModelArg::Mutex => ModelName::Mutex,
             ModelArg::Set => ModelName::Set,
             ModelArg::Counter => ModelName::Counter,
             ModelArg::Bank => ModelName::Bank,
@@ -222,13 +262,19 @@ pub(super) fn options(args: &CheckArgs, bytes_max: usize) -> ReadOptions {
             Some(value) => Initial::Value(value.to_owned()),
         },
         nil: match args.nil {
-            None | Some(NilArg::Unknown) => Nil::Unknown,
+            None => Nil::Open,
+            Some(NilArg::Unknown) => Nil::Unknown,
             Some(NilArg::Absent) => Nil::Absent,
         },
         compare: match args.compare {
             CompareArg::Typed => Compare::Typed,
             CompareArg::Text => Compare::Text,
         },
+        delivery: match args.delivery {
+            DeliveryArg::ExactlyOnce => Promise::ExactlyOnce,
+            DeliveryArg::AtLeastOnce => Promise::AtLeastOnce,
+        },
+        assumptions: args.assume.iter().copied().map(Assumption::from).collect(),
         functions: args.function.clone(),
         outcomes: args.outcome.clone(),
         order: args.order.map(|order| match order {
@@ -236,6 +282,20 @@ pub(super) fn options(args: &CheckArgs, bytes_max: usize) -> ReadOptions {
             OrderArg::Lines => Order::Lines,
         }),
         bytes_max,
+    }
+}
+
+impl From<AssumptionArg> for Assumption {
+    fn from(assumption: AssumptionArg) -> Self {
+        match assumption {
+            AssumptionArg::KeyedPairs => Self::KeyedPairs,
+            AssumptionArg::PlainPairs => Self::PlainPairs,
+            AssumptionArg::ValueOfCall => Self::ValueOfCall,
+            AssumptionArg::ValueOfReturn => Self::ValueOfReturn,
+            AssumptionArg::AnyFirstValue => Self::AnyFirstValue,
+            AssumptionArg::OrderedVersions => Self::OrderedVersions,
+            AssumptionArg::UnorderedVersions => Self::UnorderedVersions,
+        }
     }
 }
 

@@ -1,13 +1,13 @@
 //! What the directory of a history says about its test. Jepsen and Maelstrom write
 //! `store/WORKLOAD/TIME/history.edn`, and the command line of the test to `jepsen.log` beside it.
 
-use super::CommandError;
 use super::args::{CheckArgs, LevelArg};
+use super::{CommandError, refusal};
 use clap::ValueEnum as _;
 use linearizability::read::{Initial, ModelName, Nil, ReadOptions};
 use linearizability::transactions::Level;
 use std::fs::{self, File};
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::path::Path;
 
 /// The workloads of Maelstrom for which the history alone does not say enough.
@@ -33,29 +33,31 @@ pub(super) struct Test {
 
 impl Test {
     /// Looks at the directory of the only file.
-    pub(super) fn of(args: &CheckArgs) -> Self {
-        let [file] = &args.files[..] else { return Self::default() };
-        let Ok(file) = fs::canonicalize(file) else { return Self::default() };
+    pub(super) fn of(args: &CheckArgs) -> Result<Self, CommandError> {
+        let [file] = &args.files[..] else { return Ok(Self::default()) };
+        let Ok(file) = fs::canonicalize(file) else { return Ok(Self::default()) };
         let is_named = |path: &Path, name: &str| path.file_name().is_some_and(|it| it == name);
         let is_jepsen = |name: &str| name.starts_with("history.") || name == "jepsen.log";
         if !file.file_name().and_then(|name| name.to_str()).is_some_and(is_jepsen) {
-            return Self::default();
+            return Ok(Self::default());
         }
         // The history of a single key is in `independent/KEY`.
         let is_part = file.ancestors().nth(2).is_some_and(|path| is_named(path, "independent"));
         let Some(run) = file.ancestors().nth(if is_part { 3 } else { 1 }) else {
-            return Self::default();
+            return Ok(Self::default());
         };
-        let line = command_line(&run.join("jepsen.log")).unwrap_or_default();
+        let log = run.join("jepsen.log");
+        let line =
+            command_line(&log).map_err(|error| refusal(&log.display().to_string(), &error))?;
         let stated = option(&line, &["-w", "--workload"]);
         let is_workload = |(name, _): &(&str, ModelName)| match stated {
             Some(stated) => stated == *name,
             None => run.parent().is_some_and(|parent| is_named(parent, name)),
         };
-        Self {
+        Ok(Self {
             workload: WORKLOADS.into_iter().find(is_workload),
             levels: option(&line, &["--consistency-models"]).map(str::to_owned),
-        }
+        })
     }
 
     /// Fills in the options that the user left open. Returns a note if there are any.
@@ -92,12 +94,22 @@ impl Test {
     }
 }
 
-fn command_line(log: &Path) -> Option<String> {
-    let mut head = Vec::new();
+/// The command line in a log. It is empty if there is no log, or if the log has none.
+fn command_line(log: &Path) -> io::Result<String> {
     // Opening a pipe would block.
-    File::open(log.is_file().then_some(log)?).ok()?.take(HEAD_SIZE).read_to_end(&mut head).ok()?;
-    let head = String::from_utf8_lossy(&head);
-    head.lines().skip_while(|line| !line.ends_with("Command line:")).nth(1).map(str::to_owned)
+    if !log.is_file() {
+        return Ok(String::new());
+    }
+    let mut head = Vec::new();
+    File::open(log)?.take(HEAD_SIZE).read_to_end(&mut head)?;
+    if head.len() as u64 == HEAD_SIZE {
+        // The head must not end inside a character. In UTF-16LE, a zero follows the line break.
+        let end = head.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+        head.truncate(end + usize::from(head.get(end) == Some(&0) && end % 2 == 1));
+    }
+    let head = protosim_files::decode(&head)?;
+    let line = head.lines().skip_while(|line| !line.trim_end().ends_with("Command line:")).nth(1);
+    Ok(line.unwrap_or_default().to_owned())
 }
 
 /// The last value of the option with one of these names.

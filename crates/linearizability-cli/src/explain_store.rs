@@ -2,7 +2,7 @@
 
 use super::explain_appends;
 use super::story::{Access, Story, Value, read, written};
-use linearizability::read::{FailedWrite, Recording};
+use linearizability::read::FailedWrite;
 use linearizability::{
     History, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState, Model as _,
 };
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub(super) fn explain(
     model: &KeyValue,
     history: &History<KeyValueInput, KeyValueOutput>,
-    recording: &Recording,
+    failed: &[FailedWrite],
     culprit: usize,
 ) -> Option<Story> {
     let operations = history.operations();
@@ -31,15 +31,16 @@ pub(super) fn explain(
         KeyValueState::Absent(_) => Some(None),
         KeyValueState::Prefix(_) | KeyValueState::Unseen | KeyValueState::Unknown(_) => None,
     };
-    let register = Register { model, operations, of_key, culprit, value, initial };
+    let is_open = matches!(model.initial(&key), KeyValueState::Unknown(_));
+    let register = Register { model, operations, of_key, culprit, value, initial, is_open };
     let writers = register.writers(value);
     if writers.is_empty() && initial != Some(value) {
-        return register.never_written(&recording.failed);
+        return register.never_written(failed);
     }
     let is_early = |it: &usize| operations[*it].call <= reader.returned();
     let early: Vec<usize> = writers.iter().copied().filter(is_early).collect();
     if early.is_empty() && initial != Some(value) {
-        return Some(register.written_later(&writers));
+        return register.and_not_first(register.written_later(&writers));
     }
     register.replaced(&early).or_else(|| register.crossed())
 }
@@ -55,6 +56,8 @@ struct Register<'a> {
     value: Value,
     /// The first value, if it is known.
     initial: Option<Value>,
+    /// Whether the first value may be any value.
+    is_open: bool,
 }
 
 /// The operations that show when a value was there.
@@ -100,6 +103,34 @@ impl Register<'_> {
         Story { reason, operations }
     }
 
+    /// The last operation that had written or read another value before `reader` began. It shows
+    /// that `reader` can't have read `value` as the first value of the key.
+    fn other_value_before(&self, reader: usize, value: Value) -> Option<(usize, Value)> {
+        let other = |&index: &usize| {
+            let operation = &self.operations[index];
+            let found = written(operation).or_else(|| read(operation))?;
+            (found != value && operation.precedes(&self.operations[reader]))
+                .then_some((index, found))
+        };
+        self.of_key.iter().filter_map(other).max_by_key(|(index, _)| self.operations[*index].call)
+    }
+
+    /// Completes a story in which no write explains the read, if the first value could.
+    fn and_not_first(&self, story: Story) -> Option<Story> {
+        if !self.is_open {
+            return Some(story);
+        }
+        let (witness, found) = self.other_value_before(self.culprit, self.value)?;
+        let verb = if written(&self.operations[witness]).is_some() { "written" } else { "read" };
+        let reason = format!(
+            "{}\nIt can't be the first value, because {} had already {verb} {}",
+            story.reason,
+            self.line(witness),
+            self.text(found)
+        );
+        Some(self.story(reason, [story.operations, vec![witness]].concat()))
+    }
+
     fn never_written(&self, failed: &[FailedWrite]) -> Option<Story> {
         let key = self.operations[self.culprit].input.key;
         let line = self.line(self.culprit);
@@ -124,19 +155,18 @@ impl Register<'_> {
             }
             KeyValueCall::Append(_) | KeyValueCall::Delete | KeyValueCall::Get => false,
         };
-        let reason = match failed.iter().find(writes) {
-            Some(write) => {
-                let words = self.model.describe(&write.input, None);
-                let error = write.error.as_ref().map_or_else(String::new, |it| format!(" ({it})"));
-                format!(
-                    "{line} read {value}, but its only write is recorded as failed: {words} in line \
-                     {}{error}.\nA write that may still take effect, such as one that timed out, is \
-                     no failure. Record it as info",
-                    write.line
-                )
-            }
-            None => format!("{line} read {value}, but no operation wrote it"),
+        let Some(write) = failed.iter().find(writes) else {
+            let reason = format!("{line} read {value}, but no operation wrote it");
+            return self.and_not_first(self.story(reason, vec![self.culprit]));
         };
+        let words = self.model.describe(&write.input, None);
+        let error = write.error.as_ref().map_or_else(String::new, |it| format!(" ({it})"));
+        let reason = format!(
+            "{line} read {value}, but its only write is recorded as failed: {words} in line \
+             {}{error}.\nA write that may still take effect, such as one that timed out, is no \
+             failure. Record it as info",
+            write.line
+        );
         Some(self.story(reason, vec![self.culprit]))
     }
 
@@ -222,13 +252,20 @@ impl Register<'_> {
                 }
             }
         }
-        let own = *periods.get(&self.value).filter(|period| period.writers == 1)?;
+        // A value that may also have been there at first can have two periods.
+        let has_one_period = |value: Value, period: &Period| {
+            period.writers == 1
+                && (!self.is_open
+                    || written(&self.operations[period.first]) == Some(value)
+                    || self.other_value_before(period.first, value).is_some())
+        };
+        let own = *periods.get(&self.value).filter(|it| has_one_period(self.value, it))?;
         let before = |a: usize, b: usize| self.operations[a].precedes(&self.operations[b]);
         let is_crossed = |it: &(&Value, &Period)| {
             *it.0 != self.value
-                && it.1.writers == 1
                 && before(own.first, it.1.last)
                 && before(it.1.first, own.last)
+                && has_one_period(*it.0, it.1)
         };
         let (&value, other) = periods.iter().find(is_crossed)?;
         let [one, two] = self.contrast(self.value, value);

@@ -15,6 +15,7 @@ mod headline;
 mod input;
 mod objects;
 mod page;
+mod readings;
 mod record;
 mod story;
 mod transactions;
@@ -28,12 +29,13 @@ use directory::Test;
 use headline::Headline;
 use linearizability::Budget;
 use linearizability::read::{
-    Content, Object, ReadError, ReadErrorKind, Recording, Stop, lines, read_texts,
+    Content, Object, ReadError, ReadErrorKind, Recording, Stop, decode, lines, read_texts,
 };
 use linearizability::transactions::Level;
 use record::ExhaustedRecord;
 use std::fmt::Write as _;
-use std::{fs, io};
+use std::io;
+use std::path::Path;
 
 /// The exit code of a history that has the property.
 pub const PASS: u8 = 0;
@@ -49,6 +51,9 @@ pub const INTERRUPTED: u8 = 130;
 /// Why an interrupted check has no verdict. It never passes: the same Ctrl-C may have stopped the
 /// program that was writing the history to a pipe.
 const WAS_INTERRUPTED: &str = "the check was interrupted";
+
+/// What `--report` writes, for messages.
+const REPORT: &str = "a report";
 
 /// What the program around the command provides.
 #[expect(missing_debug_implementations, reason = "it has only functions")]
@@ -147,15 +152,23 @@ impl Context<'_> {
         if (self.host.is_interrupted)() { INTERRUPTED } else { UNKNOWN }
     }
 
+    /// The isolation level that transactions should have.
+    fn level_of(&self, history: &linearizability::transactions::History) -> Level {
+        let strongest =
+            if history.has_times() { Level::StrictSerializable } else { Level::Sequential };
+        self.level.unwrap_or(strongest)
+    }
+
     /// Writes the report, if there is one.
     fn report(&self, page: impl FnOnce() -> String) -> Result<(), CommandError> {
         let Some(path) = &self.args.report else { return Ok(()) };
-        // A report that exists is replaced as a whole.
-        let mut new = path.clone().into_os_string();
-        new.push(".new");
-        fs::write(&new, page())?;
-        Ok(fs::rename(&new, path)?)
+        protosim_files::write_output(path, page().as_bytes(), REPORT, page::is_report)
+            .map_err(|error| report_refusal(path, &error))
     }
+}
+
+fn report_refusal(path: &Path, cause: &io::Error) -> CommandError {
+    refusal(&format!("--report {}", path.display()), cause)
 }
 
 /// Checks a history. Returns the exit code.
@@ -164,10 +177,14 @@ impl Context<'_> {
 ///
 /// When the file is invalid, or when it cannot be read.
 pub fn run(args: &CheckArgs, host: Host<'_>) -> Result<u8, CommandError> {
+    if let Some(path) = &args.report {
+        protosim_files::check_output(path, REPORT, page::is_report)
+            .map_err(|error| report_refusal(path, &error))?;
+    }
     let limits = Limits::of(args);
     let names: Vec<String> = args.files.iter().map(|file| file.display().to_string()).collect();
     let name = names.join(" ");
-    let (level, test) = (args.level.map(Level::from), Test::of(args));
+    let (level, test) = (args.level.map(Level::from), Test::of(args)?);
     let mut context = Context { args, limits, host, name: &name, level, begin: (host.now)() };
     let mut recording = match load(&context, &names, &test) {
         Ok(recording) => recording,
@@ -204,19 +221,23 @@ fn load<'a>(
     test: &Test,
 ) -> Result<Recording, (&'a str, ReadError)> {
     let (stop, mut left) = (|| context.must_stop(), context.limits.bytes);
-    let mut texts = Vec::new();
+    let mut files = Vec::new();
     for (path, name) in context.args.files.iter().zip(names) {
-        let text = input::read(path, left, &stop);
-        let text = text.map_err(|kind| (name.as_str(), ReadError { line: 1, kind }))?;
-        left -= text.len();
-        texts.push(text);
+        let bytes = input::read(path, left, &stop);
+        let bytes = bytes.map_err(|kind| (name.as_str(), ReadError { line: 1, kind }))?;
+        left -= bytes.len();
+        files.push(bytes);
+    }
+    let mut texts = Vec::new();
+    for (bytes, name) in files.iter().zip(names) {
+        texts.push(decode(bytes).map_err(|kind| (name.as_str(), ReadError { line: 1, kind }))?);
     }
     // The lines before each file.
     let mut offsets = vec![0];
     for text in &texts[..texts.len() - 1] {
         offsets.push(offsets[offsets.len() - 1] + lines(text));
     }
-    let texts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
+    let texts: Vec<&str> = texts.iter().map(AsRef::as_ref).collect();
     let mut options = args::options(context.args, context.limits.bytes);
     let note = test.complete(&mut options, context.args);
     let mut recording = read_texts(&texts, &options, &stop).map_err(|error| {
@@ -256,16 +277,17 @@ fn check(context: &Context<'_>, mut recording: Recording) -> Result<u8, CommandE
         _ if context.args.level.is_some() => {
             Err(CommandError::Usage("--level needs transactions or registers".to_owned()))
         }
-        Content::Object(model, history) => objects::judge(context, &recording, &model, &history),
+        Content::Object(model, history) => objects::judge(context, recording, &model, &history),
         Content::Workload(workload) => workloads::judge(context, &recording, &workload),
     }
 }
 
-/// A file that cannot be read.
+/// A file that cannot be read or written.
 fn refusal(file: &str, cause: &io::Error) -> CommandError {
     let words = format!("{file}: {cause}");
     let is_usage = [
         io::ErrorKind::NotFound,
+        io::ErrorKind::AlreadyExists,
         io::ErrorKind::IsADirectory,
         io::ErrorKind::InvalidData,
         io::ErrorKind::InvalidInput,

@@ -2,6 +2,7 @@
 
 use super::explain_store;
 use super::page::{Page, PageOperation};
+use super::readings::contest;
 use super::record::{
     AttemptRecord, CheckRecord, EvidenceRecord, ExhaustedRecord, LevelRecord, OperationRecord,
     ViolationRecord,
@@ -11,7 +12,7 @@ use super::{
     CommandError, Context, Headline, PASS, VIOLATION, WAS_INTERRUPTED, counted, end_text, give_up,
     transactions,
 };
-use linearizability::read::{Content, FileModel, Recording};
+use linearizability::read::{FileModel, Recording, first_values_note};
 use linearizability::transactions::{Checker, Level, registers};
 use linearizability::{
     Evidence, Exhausted, History, KeyValue, KeyValueInput, KeyValueOutput, Model, Options, Others,
@@ -37,25 +38,28 @@ pub(super) fn store(
     if let Some(exit_code) = as_transactions(context, &mut recording, model, history)? {
         return Ok(exit_code);
     }
-    let recording = &recording;
+    let failed = std::mem::take(&mut recording.failed);
     let story = |evidence: &Evidence| {
-        explain_store::explain(model, history, recording, evidence.unplaced).unwrap_or_else(|| {
+        explain_store::explain(model, history, &failed, evidence.unplaced).unwrap_or_else(|| {
             Story {
                 reason: evidence.reasons(model, history, "line"),
                 operations: explain_store::with_writes(history, &evidence.operations),
             }
         })
     };
-    let other = |options: &Options<'_>| {
-        let Some(Content::Store(model, history)) = recording.if_nil_is_absent.as_deref() else {
-            return None;
-        };
-        matches!(model.check(history, options), Verdict::NotLinearizable(_)).then_some(
-            "If nil means a missing value, the history is not linearizable: see --nil absent",
-        )
+    let first_values = |order: Vec<usize>| {
+        let symbols = model.symbols();
+        first_values_note(model.initial_values(history, order).into_iter().map(|(key, value)| {
+            let value = linearizability::show(&value);
+            if symbols.bytes(key).is_empty() {
+                value
+            } else {
+                format!("{} = {value}", symbols.text(key))
+            }
+        }))
     };
     let weaker = |options: &Options<'_>| registers::weaker_levels(model, history, options.budget);
-    let further = Further { story: &story, warning: &other, weaker: &weaker };
+    let further = Further { story: &story, first_values: &first_values, weaker: &weaker };
     judge_with(context, recording, (model, history), further)
 }
 
@@ -101,8 +105,8 @@ fn as_transactions(
 struct Further<'a> {
     /// The explanation of an operation that fits nowhere.
     story: &'a dyn Fn(&Evidence) -> Story,
-    /// A text after a pass.
-    warning: &'a dyn Fn(&Options<'_>) -> Option<&'static str>,
+    /// The note about the first values that an order of operations shows.
+    first_values: &'a dyn Fn(Vec<usize>) -> Option<String>,
     /// Weaker guarantees of a history that is not linearizable.
     weaker: &'a dyn Fn(&Options<'_>) -> Vec<(Level, bool)>,
 }
@@ -110,7 +114,7 @@ struct Further<'a> {
 /// Checks any other object.
 pub(super) fn judge<M: FileModel>(
     context: &Context<'_>,
-    recording: &Recording,
+    recording: Recording,
     model: &M,
     history: &History<M::Input, M::Output>,
 ) -> Result<u8, CommandError> {
@@ -118,7 +122,7 @@ pub(super) fn judge<M: FileModel>(
         reason: evidence.reasons(model, history, "line"),
         operations: evidence.operations.clone(),
     };
-    let further = Further { story: &story, warning: &|_| None, weaker: &|_| Vec::new() };
+    let further = Further { story: &story, first_values: &|_| None, weaker: &|_| Vec::new() };
     judge_with(context, recording, (model, history), further)
 }
 
@@ -134,13 +138,18 @@ fn briefly<T>(context: &Context<'_>, least: u64, search: impl FnOnce(&Options<'_
 /// Checks a history. Prints the verdict at once, and then the explanation.
 fn judge_with<M: FileModel>(
     context: &Context<'_>,
-    recording: &Recording,
+    mut recording: Recording,
     (model, history): (&M, &History<M::Input, M::Output>),
     further: Further<'_>,
 ) -> Result<u8, CommandError> {
     let stop = || context.must_stop();
     let options = Options { budget: context.budget(&stop), threads: context.limits.threads };
     let verdict = model.check(history, &options);
+    recording.notes.extend(match &verdict {
+        Verdict::Linearizable(witness) => (further.first_values)(witness.order().collect()),
+        Verdict::NotLinearizable(_) | Verdict::Unknown(_) => None,
+    });
+    let recording = &recording;
     let mut case = Case { context, recording, model, history, others: None };
     let exit_code = match &verdict {
         Verdict::Linearizable(_) => PASS,
@@ -149,6 +158,12 @@ fn judge_with<M: FileModel>(
     };
     if exit_code == PASS && (context.host.is_interrupted)() {
         return give_up(context, WAS_INTERRUPTED, None);
+    }
+    let (page, size) = (|| case.page(&verdict, None), || (history.len(), case.size()));
+    if !matches!(verdict, Verdict::Unknown(_))
+        && let Some(exit_code) = contest(context, recording, exit_code == PASS, (&page, &size))?
+    {
+        return Ok(exit_code);
     }
     if context.is_human() {
         context.print(&case.verdict_text(&verdict))?;
@@ -176,16 +191,11 @@ fn judge_with<M: FileModel>(
         others.undecided += violation.undecided;
         case.others = Some(others);
     }
-    context.report(|| case.page(&verdict, found.as_ref()))?;
-    let warning =
-        (exit_code == PASS).then(|| briefly(context, SPARE_NS, further.warning)).flatten();
+    context.report(|| case.page(&verdict, found.as_ref()).html())?;
     if context.is_human() {
-        let warning = warning.map_or_else(String::new, |words| format!("  {words}\n\n"));
-        context.print(&(warning + &case.end_text()))?;
+        context.print(&case.end_text())?;
     } else {
-        let mut record = case.record(&verdict, exit_code, found.as_ref());
-        record.assumed.extend(warning.map(str::to_owned));
-        context.print_record(&record)?;
+        context.print_record(&case.record(&verdict, exit_code, found.as_ref()))?;
     }
     Ok(exit_code)
 }
@@ -209,16 +219,11 @@ struct Case<'a, M: Model> {
     others: Option<Others>,
 }
 
-/// The line of an operation. The parts of one operation have its line in their lower bits.
-const fn line(id: u64) -> u64 {
-    id & ((1 << 40) - 1)
-}
-
 impl<M: FileModel> Case<'_, M> {
     fn describe(&self, index: usize) -> OperationRecord {
         let operation = &self.history.operations()[index];
         OperationRecord {
-            line: line(operation.id),
+            line: operation.id,
             process: self.recording.process(operation.process),
             call: operation.call,
             returned: operation.completion.as_ref().map(|completion| completion.at),
@@ -227,7 +232,7 @@ impl<M: FileModel> Case<'_, M> {
     }
 
     fn lines(&self, indices: &[usize]) -> Vec<u64> {
-        indices.iter().map(|&index| line(self.history.operations()[index].id)).collect()
+        indices.iter().map(|&index| self.history.operations()[index].id).collect()
     }
 
     fn key(&self, violation: &Violation) -> String {
@@ -270,7 +275,7 @@ impl<M: FileModel> Case<'_, M> {
         let evidence = &shown.evidence;
         let attempts = evidence.attempts.iter().map(|attempt| AttemptRecord {
             before: self.lines(&attempt.before),
-            failed: line(self.history.operations()[attempt.failed].id),
+            failed: self.history.operations()[attempt.failed].id,
             reason: attempt.reason.clone(),
         });
         EvidenceRecord {
@@ -337,7 +342,7 @@ impl<M: FileModel> Case<'_, M> {
                 Some(completion) => format!("to {}", time(completion.at)),
                 None => "on".to_owned(),
             };
-            let name = format!("line {}  p{process}", line(operation.id));
+            let name = format!("line {}  p{process}", operation.id);
             let times = format!("   (from {} {end})", time(operation.call));
             [name, if self.recording.has_times { times } else { String::new() }]
         });
@@ -385,16 +390,16 @@ impl<M: FileModel> Case<'_, M> {
                     .ok();
             }
         }
-        let size = format!(
-            "{} on {}",
-            counted(self.history.len(), "operation"),
-            counted(self.model.count_keys(self.history), "key")
-        );
-        text + &end_text(self.context, self.recording, &size)
+        text + &end_text(self.context, self.recording, &self.size())
+    }
+
+    fn size(&self) -> String {
+        let keys = counted(self.model.count_keys(self.history), "key");
+        format!("{} on {keys}", counted(self.history.len(), "operation"))
     }
 
     /// The report for a browser.
-    fn page(&self, verdict: &Verdict, shown: Option<&Shown>) -> String {
+    fn page(&self, verdict: &Verdict, shown: Option<&Shown>) -> Page {
         let operations = (0..self.history.len()).map(|index| {
             let OperationRecord { line, process, call, returned, words } = self.describe(index);
             let server = self.recording.servers.get(&line).cloned().unwrap_or_default();
@@ -420,7 +425,7 @@ impl<M: FileModel> Case<'_, M> {
             page.conflict.clone_from(&shown.operations);
             page.unplaced = Some(shown.evidence.unplaced);
         }
-        page.html()
+        page
     }
 }
 

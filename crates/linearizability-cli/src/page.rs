@@ -132,6 +132,11 @@ impl Page {
     }
 }
 
+/// Whether the beginning of a file is that of a report.
+pub(super) fn is_report(head: &str) -> bool {
+    PAGE.split_once("{{").is_some_and(|(start, _)| head.starts_with(start))
+}
+
 /// The data as JSON, compressed by gzip, in base64.
 fn compressed(data: &impl Serialize) -> String {
     let json = serde_json::to_vec(data).expect("the data has only texts, numbers and lists");

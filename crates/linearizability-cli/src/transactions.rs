@@ -1,6 +1,7 @@
 //! Checks transactions.
 
 use super::page::{Page, PageOperation};
+use super::readings::contest;
 use super::record::{AnomalyRecord, CheckRecord, CountRecord, LevelRecord, OperationRecord};
 use super::{
     CommandError, Context, Headline, PASS, VIOLATION, WAS_INTERRUPTED, counted, end_text, give_up,
@@ -16,8 +17,7 @@ pub(super) fn judge(
     history: &History,
     names: &dyn Names,
 ) -> Result<u8, CommandError> {
-    let strongest = if history.has_times() { Level::StrictSerializable } else { Level::Sequential };
-    let level = context.level.unwrap_or(strongest);
+    let level = context.level_of(history);
     let stop = || context.must_stop();
     let checker = Checker::with_budget(history, context.budget(&stop));
     let checker = if context.args.all { checker.exhaustive() } else { checker };
@@ -31,9 +31,16 @@ pub(super) fn judge(
     if exit_code == PASS && (context.host.is_interrupted)() {
         return give_up(context, WAS_INTERRUPTED, None);
     }
+    let size = || (history.len(), counted(history.len(), "transaction"));
+    if case.doubt().is_none()
+        && let Some(exit_code) =
+            contest(context, recording, exit_code == PASS, (&|| case.page(&words, None), &size))?
+    {
+        return Ok(exit_code);
+    }
     let shown = survey.anomalies.iter().take(if context.args.all { usize::MAX } else { 1 });
     let shown: Vec<AnomalyRecord> = shown.map(|anomaly| case.anomaly_record(anomaly)).collect();
-    context.report(|| case.page(&words, shown.first()))?;
+    context.report(|| case.page(&words, shown.first()).html())?;
     if context.is_human() {
         context.print(&case.text(&shown))?;
         return Ok(exit_code);
@@ -148,7 +155,7 @@ impl Case<'_> {
         text + "\n"
     }
 
-    fn page(&self, verdict: &str, anomaly: Option<&AnomalyRecord>) -> String {
+    fn page(&self, verdict: &str, anomaly: Option<&AnomalyRecord>) -> Page {
         let operations = (0..self.history.len()).map(|index| {
             let OperationRecord { line, process, call, returned, words } =
                 self.describe(index, self.history.describe(index, self.names));
@@ -162,6 +169,6 @@ impl Case<'_> {
             let title = format!("{}: {}", anomaly.name, anomaly.meaning);
             page.reasons = [vec![title], anomaly.reasons.clone()].concat();
         }
-        page.html()
+        page
     }
 }

@@ -1,6 +1,7 @@
-//! Checks sets and counters that converge, ids, logs and watches.
+//! Checks queues without an order, sets and counters that converge, ids, logs and watches.
 
-use super::page::Page;
+use super::page::{Page, PageOperation};
+use super::readings::contest;
 use super::record::{CheckRecord, CountRecord};
 use super::{
     CommandError, Context, Headline, PASS, VIOLATION, WAS_INTERRUPTED, counted, end_text, give_up,
@@ -28,6 +29,11 @@ pub(super) fn judge(
     if exit_code == PASS && (context.host.is_interrupted)() {
         return give_up(context, WAS_INTERRUPTED, None);
     }
+    let size = || (workload.operations(), counted(workload.operations(), "operation"));
+    let page = || page(context, recording, workload);
+    if let Some(exit_code) = contest(context, recording, exit_code == PASS, (&page, &size))? {
+        return Ok(exit_code);
+    }
     let counts = CountRecord::of(findings.iter().map(|it| it.name.to_owned()));
     let limit = if context.args.all { usize::MAX } else { SHOWN };
     let of_kind = |count: &CountRecord| {
@@ -36,7 +42,7 @@ pub(super) fn judge(
     };
     let reasons: Vec<String> = counts.iter().flat_map(of_kind).collect();
     context.report(|| {
-        let mut page = Page::new(context.name, recording, Vec::new());
+        let mut page = page();
         (page.verdict, page.reasons) = (words.clone(), reasons.clone());
         page.html()
     })?;
@@ -59,7 +65,18 @@ pub(super) fn judge(
     if findings.len() > reasons.len() {
         write!(text, "  Findings. --all shows each one\n{}", CountRecord::table(&counts)).ok();
     }
-    let size = counted(workload.operations(), "operation");
-    context.print(&(text + &end_text(context, recording, &size)))?;
+    context.print(&(text + &end_text(context, recording, &size().1)))?;
     Ok(exit_code)
+}
+
+fn page(context: &Context<'_>, recording: &Recording, workload: &Workload) -> Page {
+    let operations = workload.timeline().into_iter().map(|operation| PageOperation {
+        line: operation.id,
+        process: recording.process(operation.process),
+        call: operation.call,
+        returned: operation.completion.map(|completion| completion.at),
+        words: operation.input,
+        server: recording.servers.get(&operation.id).cloned().unwrap_or_default(),
+    });
+    Page::new(context.name, recording, operations.collect())
 }

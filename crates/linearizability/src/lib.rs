@@ -98,12 +98,12 @@ pub use explain::{explain, symptoms};
 pub use history::{Completion, History, HistoryError, Operation, Recorder};
 pub use model::{Model, QueueStep, RegisterStep, RegisterView, SetStep};
 pub use models::{
-    Bag, BagInput, Balances, Bank, BankInput, CasRegister, CasRegisterInput, CasRegisterOutput,
-    Counter, CounterInput, Holder, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput,
-    KeyValueState, Lock, LockInput, Queue, QueueInput, Register, RegisterInput, RegisterOutput,
-    Set, SetInput, SetOutput, Stack, StackInput, Total, UnknownValue,
+    Balances, Bank, BankInput, CasRegister, CasRegisterInput, CasRegisterOutput, Counter,
+    CounterInput, Holder, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState,
+    Lock, LockInput, Queue, QueueInput, Register, RegisterInput, RegisterOutput, Set, SetInput,
+    SetOutput, Stack, StackInput, Total, UnknownValue,
 };
 pub use stream::Stream;
-pub use symbols::{Symbol, Symbols, contrast};
+pub use symbols::{Symbol, Symbols, contrast, show};
 pub use verdict::{Attempt, Budget, Evidence, Exhausted, Resource, Verdict, Violation, Witness};
 pub use witness::{Refusal, verify};

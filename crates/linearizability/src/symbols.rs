@@ -2,6 +2,7 @@
 
 use crate::hash::hash_of;
 use hashbrown::HashTable;
+use std::borrow::Cow;
 
 /// A key or a value. Symbols of one table are equal if and only if their bytes are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -75,15 +76,7 @@ impl Symbols {
 
     /// The text of `symbol`. Long texts are quoted and shortened.
     pub fn text(&self, symbol: Symbol) -> String {
-        let bytes = self.bytes(symbol);
-        let text = String::from_utf8_lossy(bytes);
-        if text.chars().count() <= TEXT_MAX {
-            return quote(&text);
-        }
-        // Values that grow by appends differ at their end.
-        let head: String = text.chars().take(TEXT_MAX / 2).collect();
-        let tail: String = text.chars().skip(text.chars().count() - TEXT_MAX / 2).collect();
-        format!("{head:?}..{tail:?} ({} bytes)", bytes.len())
+        show(self.bytes(symbol))
     }
 
     /// All symbols in order of creation.
@@ -99,15 +92,35 @@ const TEXT_MAX: usize = 48;
 const BEFORE_DIFFERENCE: usize = 8;
 const AFTER_DIFFERENCE: usize = 24;
 
-/// A text, in quotes if it is not a plain word.
+/// A key or a value for a message. Long texts are quoted and shortened.
+pub fn show(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes);
+    if text.chars().count() <= TEXT_MAX {
+        return quote(&text);
+    }
+    // Values that grow by appends differ at their end.
+    let head: String = text.chars().take(TEXT_MAX / 2).collect();
+    let tail: String = text.chars().skip(text.chars().count() - TEXT_MAX / 2).collect();
+    format!("{head:?}..{tail:?} ({} bytes)", bytes.len())
+}
+
+/// A text, in quotes unless it is a plain word, or a collection or a string as a reader spells
+/// them.
 fn quote(text: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "_-.:/".contains(letter);
-    // A reader keeps the quotes of a string that looks like a value of another type.
-    let inner = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
-    match !inner.is_empty() && inner.chars().all(is_plain) {
-        true => text.to_owned(),
+    let is_enclosed = matches!(
+        text.as_bytes(),
+        [b'"', .., b'"'] | [b'[', .., b']'] | [b'{' | b'#', .., b'}'] | [b'#', .., b'"']
+    );
+    match is_enclosed || !text.is_empty() && text.chars().all(is_plain) {
+        true => printable(text).into_owned(),
         false => format!("{text:?}"),
     }
+}
+
+/// A text, in quotes and with escapes if it has characters that would control a terminal.
+pub(crate) fn printable(text: &str) -> Cow<'_, str> {
+    if text.contains(char::is_control) { format!("{text:?}").into() } else { text.into() }
 }
 
 /// Quotes two different values for a message. Long ones are reduced to their first difference.

@@ -1,5 +1,5 @@
-//! Guarantees other than linearizability, which need no search: sets and counters that converge,
-//! unique ids, logs with offsets, and watches. They follow the workloads of Jepsen and Maelstrom.
+//! Guarantees that need no search: queues without an order, sets and counters that converge, unique
+//! ids, logs with offsets, and watches. They follow the workloads of Jepsen and Maelstrom.
 //!
 //! ```
 //! use linearizability::read::{Content, ReadOptions, read};
@@ -15,9 +15,16 @@
 
 pub(crate) mod eventual;
 pub(crate) mod log;
+mod span;
+mod text;
 
+pub(crate) use span::Span;
+pub use text::Text;
+
+use crate::delivery::{self, Promise, Request};
 use crate::hash::Map;
-use crate::read::{Stop, Text};
+use crate::{Completion, Operation};
+use span::{Report, Stop};
 
 /// The operations of a file that has such a guarantee.
 #[derive(Debug)]
@@ -28,25 +35,16 @@ pub struct Workload {
     pub(crate) operations: usize,
 }
 
+type QueueOperation = Operation<Request<Text>, Vec<Text>>;
+
 #[derive(Debug)]
 pub(crate) enum Part {
+    Queue(Vec<QueueOperation>, Promise),
     Set(eventual::Converging<Text, Vec<Text>>),
     /// A counter, with its first total.
     Counter(eventual::Converging<i64, i64>, i64),
     Ids(Vec<(Span, Text)>),
     Log(log::Log),
-}
-
-/// When an operation ran, and how it ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Span {
-    pub(crate) line: u64,
-    pub(crate) process: u64,
-    pub(crate) call: i64,
-    /// `i64::MAX` unless the operation succeeded.
-    pub(crate) returned: i64,
-    /// Whether the operation certainly had no effect.
-    pub(crate) has_failed: bool,
 }
 
 /// A violation of the guarantee.
@@ -57,9 +55,6 @@ pub struct Finding {
     /// What happened, with the lines that show it.
     pub reason: String,
 }
-
-/// Why there is no verdict after [`Stop`].
-const STOPPED: &str = "the budget of time ran out";
 
 impl Workload {
     /// The name of the guarantee, such as `eventually consistent`.
@@ -77,6 +72,24 @@ impl Workload {
         self.parts.iter().any(|part| matches!(part.1, Part::Counter(..)))
     }
 
+    /// The operations of its queues, each with a description as its input.
+    pub fn timeline(&self) -> Vec<Operation<String, ()>> {
+        let mut timeline = Vec::new();
+        for (name, part) in &self.parts {
+            let Part::Queue(operations, _) = part else { continue };
+            let name = if name.is_empty() { String::new() } else { format!("{name:?}: ") };
+            timeline.extend(operations.iter().map(|operation| Operation {
+                id: operation.id,
+                process: operation.process,
+                call: operation.call,
+                input: name.clone() + &delivery::describe(operation),
+                completion:
+                    operation.completion.as_ref().map(|it| Completion { at: it.at, output: () }),
+            }));
+        }
+        timeline
+    }
+
     /// All violations. The guarantee holds if there are none.
     ///
     /// # Errors
@@ -88,6 +101,10 @@ impl Workload {
             let mut found = Vec::new();
             let mut report = |name, reason| found.push(Finding { name, reason });
             let checked = match part {
+                Part::Queue(operations, promise) => {
+                    delivered(operations, *promise, &mut report);
+                    Ok(())
+                }
                 Part::Set(set) => eventual::set(set, &mut report, stop),
                 Part::Counter(counter, first) => {
                     eventual::counter(counter, *first, &mut report, stop)
@@ -108,8 +125,11 @@ impl Workload {
     }
 }
 
-/// Takes the name and the reason of a finding.
-type Report<'a> = &'a mut dyn FnMut(&'static str, String);
+fn delivered(operations: &[QueueOperation], promise: Promise, report: Report<'_>) {
+    for problem in delivery::check(operations, promise) {
+        report(problem.kind.name(), format!("{} ({problem})", problem.reason(operations, "line")));
+    }
+}
 
 fn unique(ids: &[(Span, Text)], report: Report<'_>) {
     let mut lines: Map<&Text, u64> = Map::default();

@@ -25,10 +25,12 @@ fn the_name_of_the_workload_gives_the_model() {
 fn the_stores_of_maelstrom_start_empty_and_keep_their_keys() {
     let invented = "0 :invoke :read nil\n0 :ok :read 0";
     let lost = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read nil";
-    for (history, arguments) in [(invented, ["--initial", "0"]), (lost, ["--nil", "unknown"])] {
+    for (history, arguments, elsewhere) in
+        [(invented, ["--initial", "0"], 0), (lost, ["--nil", "unknown"], 20)]
+    {
         assert_eq!(check("lin-kv", history, &[]).0, 11);
         assert_eq!(check("lin-kv", history, &arguments).0, 0);
-        assert_eq!(check("other", history, &[]).0, 0);
+        assert_eq!(check("other", history, &[]).0, elsewhere);
     }
 }
 

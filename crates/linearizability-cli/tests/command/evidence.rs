@@ -123,12 +123,7 @@ fn a_counter_blames_the_stale_read() {
         (1, r#""f":"read","output":0"#),
         (1, r#""f":"read","output":3"#),
     ]);
-    expect(
-        &counter,
-        &[],
-        11,
-        &["line 2  read -> 0 by process 1 fits nowhere", "add 3", "0 at first"],
-    );
+    expect(&counter, &[], 11, &["line 2  read -> 0 by process 1 fits nowhere", "add 3"]);
     let later = in_turn(&[(0, r#""f":"add","value":3"#), (1, r#""f":"read","output":10"#)]);
     expect(&later, &["--initial", "7"], 0, &[]);
 }

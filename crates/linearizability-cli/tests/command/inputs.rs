@@ -93,7 +93,8 @@ fn no_spelling_of_an_abort_is_a_commit() {
         let write = format!(r#""f":"txn","value":[["append","k",1]],{fields}"#);
         in_turn(&[(0, &write), (1, &format!(r#""f":"txn","value":[["r","k",[{read}]]]"#))])
     };
-    let (commit, abort, unknown, open) = ([11, 0], [0, 11], [0, 0], [2, 2]);
+    let (commit, abort, unknown, invalid) = ([11, 0], [0, 11], [0, 0], [2, 2]);
+    let (not_ok, open) = ([0, 20], [20, 20]);
     for (fields, codes) in [
         (r#""committed":true,"error":null"#, commit),
         (r#""status":"COMMITTED","aborted":false,"commit_ts":4,"timeout":5000"#, commit),
@@ -105,17 +106,19 @@ fn no_spelling_of_an_abort_is_a_commit() {
         (r#""outcome":"ROLLED_BACK""#, abort),
         (r#""state":"aborted""#, abort),
         (r#""result":"aborted""#, abort),
-        (r#""ok":false,"error":"could not serialize access""#, abort),
+        (r#""ok":false,"error":"could not serialize access""#, not_ok),
         (r#""committed":null"#, unknown),
         (r#""committed":false,"status":"timeout""#, unknown),
         (r#""error":"read timed out""#, unknown),
-        (r#""status":"error""#, open),
-        (r#""type":"ok","status":"error""#, open),
-        (r#""status":500"#, open),
-        (r#""success":false"#, open),
+        (r#""status":"error""#, invalid),
+        (r#""type":"ok","status":"error""#, commit),
+        (r#""status":500"#, invalid),
+        (r#""success":false"#, not_ok),
+        (r#""aborted":1"#, open),
+        (r#""status":"ok","committed":false"#, open),
         (r#""err":"disk full""#, open),
         (r#""commit_worked":false"#, open),
-        (r#""result":{"committed":false}"#, open),
+        (r#""result":{"committed":false}"#, invalid),
     ] {
         expect(&history(fields, ""), &[], codes[0], &[]);
         expect(&history(fields, "1"), &[], codes[1], &[]);
@@ -142,9 +145,9 @@ fn a_value_that_no_transaction_wrote_is_assumed_only_at_first() {
     let (early, late) = (in_turn(&[(0, read), (1, write)]), in_turn(&[(0, write), (1, read)]));
     expect(&early, &[], 0, &["Assumed\n    the first reads show what was there before: k = 42"]);
     expect(&early, &["--initial", "absent"], 11, &["no transaction wrote 42 to k"]);
+    expect(&late, &[], 11, &["use --initial"]);
     expect(&late, &["--level", "serializable"], 0, &["what was there before: k = 42"]);
-    expect(&late, &[], 11, &["not strict serializable", "its first value"]);
-    expect(&late, &["--level", "serializable", "--initial", "42"], 0, &[]);
+    expect(&late, &["--level", "serializable", "--initial", "absent"], 11, &["unwritten-read"]);
 }
 
 #[test]
@@ -163,7 +166,7 @@ fn a_read_that_finds_no_key_is_a_read_of_nil() {
 {:process 0, :type :ok, :f :write, :value [k 3]}
 {:process 0, :type :invoke, :f :read, :value [k nil]}
 {:process 0, :type :fail, :f :read, :value [k nil], :error [:key-does-not-exist \"no\"]}";
-    expect(lost, &[], 0, &["the history is not linearizable: see --nil absent"]);
+    expect(lost, &[], 20, &["With --nil absent, the history fails"]);
     expect(lost, &["--nil", "absent"], 11, &["line 3 found no value"]);
 }
 

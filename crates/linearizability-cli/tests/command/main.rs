@@ -4,8 +4,12 @@
 
 mod directory;
 mod evidence;
+mod files;
+mod formats;
 mod inputs;
+mod jepsen;
 mod limits;
+mod readings;
 mod types;
 mod workloads;
 
@@ -61,6 +65,23 @@ fn in_turn(operations: &[(u8, &str)]) -> String {
         format!("{{\"process\":{process},{times},{fields}}}\n")
     };
     (0..).zip(operations).map(line).collect()
+}
+
+/// Events in EDN, one operation after the other. Each operation is its process, its function and
+/// its value, as in `0 write 3`. After an arrow follows the value of the return, or `?` if it timed
+/// out.
+fn events(operations: &[&str]) -> String {
+    let lines = |operation: &&str| {
+        let [process, function, values] = operation.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+            panic!("{operation} is no operation");
+        };
+        let (input, output) = values.split_once(" -> ").unwrap_or((values, values));
+        let end = if output == "?" { ("info", input) } else { ("ok", output) };
+        [("invoke", input), end].map(|(kind, value)| {
+            format!("{{:process {process}, :type :{kind}, :f :{function}, :value {value}}}\n")
+        })
+    };
+    operations.iter().flat_map(lines).collect()
 }
 
 /// The text of a history that is not linearizable.

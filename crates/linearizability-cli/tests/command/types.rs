@@ -1,6 +1,6 @@
-//! Values of different types with the same text.
+//! Values are compared by their structure and their types.
 
-use super::{expect, in_turn};
+use super::{events, expect, in_turn};
 
 /// A write and a read in each model. `W` is the written value, and `R` the one that is read.
 const MODELS: [[&str; 2]; 6] = [
@@ -40,11 +40,49 @@ fn a_string_is_no_value_of_any_other_type() {
 }
 
 #[test]
+fn every_model_holds_any_value() {
+    let equal = [
+        (r#"{"a":1,"b":{"c":2,"d":3}}"#, r#"{"b":{"d":3,"c":2.0},"a":1}"#),
+        (r#"{"type":"get","key":"k"}"#, r#"{"key":"k","type":"get"}"#),
+        ("1.50", "15e-1"),
+        ("false", "false"),
+    ];
+    let different = [
+        (r#"["a b"]"#, r#"["a","b"]"#),
+        ("[1,2]", "[2,1]"),
+        ("9007199254740993", "9007199254740992"),
+        ("0.1", "0.10000000000000000001"),
+    ];
+    for model in MODELS {
+        for (pairs, code) in [(equal, 0), (different, 11)] {
+            for (written, found) in pairs {
+                expect(&history(model, written, found), &[], code, &[]);
+            }
+        }
+    }
+    let ids = [r#""f":"generate","output":W"#, r#""f":"generate","output":R"#];
+    expect(&history(ids, equal[0].0, equal[0].1), &[], 11, &["both got {a 1, b {c 2, d 3}}"]);
+}
+
+#[test]
+fn registers_hold_the_values_of_edn() {
+    expect(&events(&[r#"0 write #{1 \" #_ 3}"#, r#"1 read nil -> #{\" 1N}"#]), &[], 0, &[]);
+    expect(&events(&["0 write #a 1", "1 read nil -> #b 1"]), &[], 11, &[]);
+    let removed = events(&["0 write 1", "0 cas [1 nil]", "1 read nil", "0 cas [nil 2]"]);
+    expect(&removed, &[], 0, &[]);
+    let first = events(&["0 read nil -> {:a 1, :b [2]}"]);
+    expect(&first, &["--initial", r#"{"b":[2],"a":1}"#], 0, &[]);
+    expect(&first, &["--initial", "{:a 1}"], 11, &[]);
+    let deep = format!("0 write {}", "[".repeat(200));
+    expect(&events(&[&deep]), &[], 2, &["line 1: column", "more than 128 levels deep"]);
+}
+
+#[test]
 fn conversions_are_named() {
     let keys = [r#""f":"write","key":1,"value":W"#, r#""f":"read","key":"1","output":R"#];
     expect(&history(keys, "2", "3"), &[], 11, &[r#"1 and "1" are the same key"#]);
     let counter = [r#""f":"increment","value":W"#, r#""f":"read","output":R"#];
     expect(&history(counter, "2", r#""2""#), &[], 0, &[r#""2" count as numbers"#]);
     let appends = [r#""f":"append","value":W"#, r#""f":"read","output":R"#];
-    expect(&history(appends, "2", r#""2""#), &[], 0, &["2 count as strings"]);
+    expect(&history(appends, "2", r#""2""#), &[], 0, &[r#"2 and "2" are the same value"#]);
 }

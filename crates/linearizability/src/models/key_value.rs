@@ -142,13 +142,6 @@ impl KeyValue {
         self.symbols
     }
 
-    /// The symbol of a text. It is created if necessary.
-    pub(crate) fn intern(&mut self, text: &[u8]) -> Symbol {
-        self.sorted.take();
-        self.length_max.take();
-        self.symbols.intern(text)
-    }
-
     /// Sets the initial state of one key.
     pub fn set_initial(&mut self, key: Symbol, state: KeyValueState) {
         self.initial_of.insert(key, state);

@@ -1,6 +1,5 @@
 //! The models of the crate.
 
-mod bag;
 mod bank;
 mod counter;
 mod key_value;
@@ -12,7 +11,6 @@ mod set;
 mod stack;
 pub(crate) mod symptoms;
 
-pub use bag::{Bag, BagInput};
 pub use bank::{Balances, Bank, BankInput};
 pub use counter::{Counter, CounterInput, Total};
 pub use key_value::{

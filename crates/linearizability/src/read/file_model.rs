@@ -1,6 +1,6 @@
 //! The checker, compiled for the two models that a file can select.
 
-use super::Object;
+use super::object::Object;
 use crate::{Budget, Evidence, History, KeyValue, Model, Options, Others, Verdict, Violation};
 use std::collections::BTreeSet;
 

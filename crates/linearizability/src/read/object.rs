@@ -1,9 +1,9 @@
 //! Queues, locks, sets, counters and banks as one model, so that the engines are compiled only once
 //! for all of them.
 
-use super::Text;
+use crate::workloads::Text;
 use crate::{
-    Bag, Bank, Counter, Lock, Model, Operation, Queue, QueueStep, RegisterView, Set, SetStep, Stack,
+    Bank, Counter, Lock, Model, Operation, Queue, QueueStep, RegisterView, Set, SetStep, Stack,
 };
 
 /// Defines a model that is one of several models.
@@ -202,7 +202,6 @@ const MIXED: &str = "a history has one model";
 one_of! {
     Queue(Queue<Text>),
     Stack(Stack<Text>),
-    Bag(Bag<Text>),
     Lock(Lock<Text>),
     Set(Set<Text>),
     Counter(Counter),

@@ -1,9 +1,9 @@
 //! Sets and counters that converge. Any read may be stale, but none has what was never added, and
 //! the final reads have all that was acknowledged.
 
-use super::{Report, STOPPED, Span};
+use super::span::{Report, STOPPED, Span, Stop};
+use super::text::Text;
 use crate::hash::Map;
-use crate::read::{Stop, Text};
 
 /// The largest number of ranges that the possible totals of a counter may have.
 const RANGES_MAX: usize = 1 << 20;

@@ -3,9 +3,9 @@
 //!
 //! Offsets need not be dense. So there is a gap only if an operation shows a value in it.
 
-use super::{Report, STOPPED, Span};
+use super::span::{Report, STOPPED, Span, Stop};
+use super::text::Text;
 use crate::hash::Map;
-use crate::read::{Stop, Text};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 

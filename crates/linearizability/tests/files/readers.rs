@@ -34,7 +34,7 @@ fn holds(content: &Content) -> bool {
         Content::Transactions(history, _) => {
             transactions::check(history, Level::StrictSerializable).holds()
         }
-        Content::Workload(_) => panic!("{content:?}"),
+        Content::Workload(workload) => workload.check(&|| false).unwrap().is_empty(),
     }
 }
 
@@ -223,7 +223,7 @@ fn lines_of_logs_are_events() {
         "2026-01-01 07:00:00,000{GMT}\tINFO\t[worker 1] jepsen.util: [ 7 ] ",
     ] {
         let text = format!(
-            "{prefix}0\t:invoke\t:write\t7\nsomething else\n{prefix}0\t:ok\t:write\t7\n\
+            "{prefix}0\t:invoke\t:write\t7\n; something else\n{prefix}0\t:ok\t:write\t7\n\
              {prefix}:nemesis\t:info\t:start\tnil\n{prefix}1\t:invoke\t:read\tnil\n\
              {prefix}1\t:ok\t:read\t3\n{prefix}2\t:invoke\t:cas\t[7 9]\n\
              {prefix}2\t:info\t:cas\t[7 9]\tindeterminate: Read timed out\n"
@@ -258,7 +258,7 @@ fn sessions_without_times_are_transactions() {
 {"process":1,"value":[["r",1,5]]}
 {"process":1,"value":[["r",1,null]]}"#;
     let recording = recording(text).unwrap();
-    assert!(recording.notes[0].contains("no times"), "{:?}", recording.notes);
+    assert!(recording.notes.iter().any(|note| note.contains("no times")), "{:?}", recording.notes);
     let Content::Transactions(history, _) = &recording.content else { panic!("{text}") };
     assert_eq!(history.len(), 3);
     assert!(!transactions::check(history, Level::Causal).holds());
@@ -284,20 +284,16 @@ fn times_count_if_lines_are_out_of_order() {
 }
 
 #[test]
-fn what_was_assumed_is_said() {
-    let found = recording(
-        r#"{"process":0,"f":"get","key":"k1","call":1,"return":2,"output":"v95"}
-{"process":1,"f":"get","key":"k2","call":3,"return":4,"output":null}"#,
-    )
-    .unwrap();
-    assert_eq!(found.notes, ["the first reads show what was there before: k1 = v95"]);
-
+fn the_other_reading_of_nil_is_checked() {
     let nil =
         "{:process 0 :type :invoke :f :write :value 7} {:process 0 :type :ok :f :write :value 7}
         {:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value nil}";
     let found = recording(nil).unwrap();
-    assert!(found.notes.iter().any(|note| note.contains("nil")), "{:?}", found.notes);
-    assert!(holds(&found.content) && !holds(found.if_nil_is_absent.as_ref().unwrap()));
+    assert!(holds(&found.content));
+    let doubt = found.readings.doubt(true, &|| false, &mut |other, _| Some(holds(other))).unwrap();
+    assert_eq!((&*doubt.other, doubt.is_opposite), ("--nil absent", true));
+    let doubt = found.readings.doubt(true, &|| false, &mut |_, _| None).unwrap();
+    assert!(!doubt.is_opposite);
     let options = ReadOptions { nil: Nil::Absent, ..ReadOptions::default() };
     assert!(!holds(&read(nil.as_bytes(), &options).unwrap().content));
     // Some clients have a keyword for a missing value.
@@ -307,12 +303,9 @@ fn what_was_assumed_is_said() {
 
 #[test]
 fn the_value_before_appends_may_be_unknown() {
-    for (first, second, expected, assumed) in [
-        ("b", "bc", true, None),
-        ("ab", "abc", true, Some("the first reads show what was there before: k = a")),
-        ("ab", "bc", false, Some("the first reads show what was there before: k = a")),
-        ("", "bc", false, None),
-    ] {
+    for (first, second, expected) in
+        [("b", "bc", true), ("ab", "abc", true), ("ab", "bc", false), ("", "bc", false)]
+    {
         let text = format!(
             r#"{{"process":0,"f":"append","key":"k","value":"b","call":1,"return":2}}
 {{"process":0,"f":"get","key":"k","call":3,"return":4,"output":"{first}"}}
@@ -321,8 +314,6 @@ fn the_value_before_appends_may_be_unknown() {
         );
         let found = recording(&text).unwrap();
         assert_eq!(holds(&found.content), expected, "{text}");
-        let is_first = |note: &&String| note.contains("first reads");
-        assert_eq!(found.notes.iter().find(is_first).map(|note| &note[..]), assumed, "{text}");
     }
 }
 
@@ -351,7 +342,8 @@ fn the_initial_value_may_be_stated() {
 }
 
 /// Invalid files, the line of the error, and a part of its text.
-const INVALID: [(&str, u64, &str); 20] = [
+const INVALID: [(&str, u64, &str); 21] = [
+    ("{:process 0, :type :invoke, :f :write, :value 1, :value 2}", 1, "`value` twice"),
     ("", 1, "no operations"),
     ("[]", 1, "no operations"),
     ("JEPSEN\0\0", 1, "history.edn"),

@@ -1,0 +1,135 @@
+//! Finds the model of a file from its functions, what they return, and its final reads.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "few functions decide")]
+
+use super::logs;
+use crate::hash::Map;
+use crate::read::calls::call::Call;
+use crate::read::error::{ReadError, ReadErrorKind};
+use crate::read::options::ModelName;
+use crate::read::records::functions::Verb;
+use crate::read::values::spelling::show;
+use crate::read::values::tape::{Node, Tape};
+
+/// The model of a file. A note names the other one if a set or a counter may only have to converge.
+pub(crate) fn model(
+    tape: &Tape,
+    calls: &[Call],
+    notes: &mut Vec<String>,
+) -> Result<ModelName, ReadError> {
+    let model = by_functions(tape, calls)?;
+    let (eventual, name, adds) = match model {
+        ModelName::Set => (ModelName::EventualSet, "set", &[Verb::Add, Verb::Write][..]),
+        ModelName::Counter => (
+            ModelName::EventualCounter,
+            "counter",
+            &[Verb::Add, Verb::Increase, Verb::Decrease][..],
+        ),
+        _ => return Ok(model),
+    };
+    let other = calls.iter().find(|call| call.verb != Verb::Read && !adds.contains(&call.verb));
+    match (calls.iter().find(|call| call.is_final), other) {
+        (Some(_), None) => {
+            notes.push(format!(
+                "the file has final reads, so the {name} only has to converge. If it must be \
+                 linearizable, use --model {name}"
+            ));
+            Ok(eventual)
+        }
+        (Some(last), Some(other)) => {
+            let problem = format!(
+                "a final read suggests a {name} that only converges, but that has no function such \
+                 as the one in line {}",
+                other.line
+            );
+            let remedy = format!("If it must be linearizable, use --model {name}.");
+            Err(ReadErrorKind::invalid(problem, remedy).at(last.line))
+        }
+        (None, None) => {
+            notes.push(format!(
+                "no read is marked as `final`, so the {name} must be linearizable. If it only has \
+                 to converge, use --model eventual-{name}"
+            ));
+            Ok(model)
+        }
+        (None, Some(_)) => Ok(model),
+    }
+}
+
+/// The model that has all these functions.
+fn by_functions(tape: &Tape, calls: &[Call]) -> Result<ModelName, ReadError> {
+    let verbs = calls.iter().fold(0_u32, |verbs, call| verbs | 1 << call.verb as u32);
+    let has = |any: &[Verb]| any.iter().any(|verb| verbs & 1 << *verb as u32 != 0);
+    let is_queue = has(&[Verb::Enqueue, Verb::Dequeue, Verb::Drain]);
+    if !is_queue
+        && let Some(call) = calls.iter().find(|it| matches!(it.verb, Verb::Push | Verb::Pop))
+    {
+        let problem = "both a stack and a queue may have push and pop";
+        let remedy = "Say which one it is: --model stack or --model queue.";
+        return Err(ReadErrorKind::invalid(problem, remedy).at(call.line));
+    }
+    let has_offsets = || calls.iter().any(|call| logs::has_offsets(tape, call));
+    Ok(if has(&[Verb::Request]) {
+        ModelName::Store
+    } else if has(&[Verb::Broadcast]) {
+        ModelName::EventualSet
+    } else if has(&[Verb::Generate]) {
+        ModelName::UniqueIds
+    } else if has(&[Verb::Watch]) {
+        ModelName::Watches
+    } else if has(&[Verb::Assign]) || !is_queue && has(&[Verb::Send, Verb::Poll]) && has_offsets() {
+        ModelName::Log
+    } else if has(&[Verb::Transaction]) {
+        ModelName::Transactions
+    } else if has(&[Verb::Drain]) {
+        ModelName::Bag
+    } else if is_queue || has(&[Verb::Send, Verb::Poll]) {
+        ModelName::Queue
+    } else if has(&[Verb::Acquire, Verb::Release]) {
+        ModelName::Lock
+    } else if has(&[Verb::Transfer]) {
+        ModelName::Bank
+    } else if has(&[Verb::Increase, Verb::Decrease]) {
+        ModelName::Counter
+    } else if has(&[Verb::Contains, Verb::Remove]) {
+        ModelName::Set
+    } else if has(&[Verb::Add]) {
+        if is_counter(tape, calls) { ModelName::Counter } else { ModelName::Set }
+    } else if !has(&[Verb::Cas, Verb::Append]) && collects_writes(tape, calls) {
+        ModelName::Set
+    } else {
+        ModelName::Store
+    })
+}
+
+/// The results of the operations with a function, except for nil.
+fn results(tape: &Tape, calls: &[Call], verb: Verb) -> impl Iterator<Item = Node> {
+    let calls = calls.iter().filter(move |call| call.verb == verb && call.may_be_ok());
+    calls.filter_map(|call| tape.present(call.output))
+}
+
+/// Whether `add` changes a counter, and not a set. The reads show it. Without any, a counter is the
+/// one whose adds have and return nothing but numbers.
+fn is_counter(tape: &Tape, calls: &[Call]) -> bool {
+    if results(tape, calls, Verb::Read).next().is_some() {
+        return results(tape, calls, Verb::Read).all(|it| tape.elements(it).is_none());
+    }
+    let is_number = |node| tape.scalar(Some(node)).is_some_and(|it| tape.integer(it).is_some());
+    let mut inputs = calls.iter().filter_map(|call| tape.present(call.input));
+    inputs.all(is_number) && results(tape, calls, Verb::Add).all(is_number)
+}
+
+/// Whether reads return collections of written values, and never a written value itself. Each write
+/// then adds to a set.
+fn collects_writes(tape: &Tape, calls: &[Call]) -> bool {
+    let reads = || results(tape, calls, Verb::Read);
+    if reads().next().is_none() || !reads().all(|read| tape.elements(read).is_some()) {
+        return false;
+    }
+    let writes = calls.iter().filter(|call| call.verb == Verb::Write);
+    let values = writes.filter_map(|call| tape.present(call.input).or(call.answer));
+    let written: Map<String, ()> = values.map(|value| (show(tape, value), ())).collect();
+    let is_written = |value: Node| written.contains_key(&show(tape, value));
+    let mut elements = reads().filter_map(|read| tape.elements(read)).flat_map(|it| tape.parts(it));
+    !reads().any(is_written) && elements.any(is_written)
+}

@@ -1,0 +1,279 @@
+//! Registers and key-value stores.
+
+use super::context::{Context, foreign, missing_value};
+use super::porcupine::{self, Request};
+use crate::read::calls::call::{Call, NEVER};
+use crate::read::content::{Content, FailedWrite, Versions};
+use crate::read::error::{ReadError, ReadErrorKind};
+use crate::read::options::Initial;
+use crate::read::records::functions::Verb;
+use crate::read::records::record::Outcome;
+use crate::read::records::words::is_not_found;
+use crate::read::values::spelling::{short, show};
+use crate::read::values::tape::{Node, Tape, Value};
+use crate::{
+    Completion, History, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, Operation, Symbol,
+};
+
+/// An operation with its output, if it has one. `None` if it says nothing.
+type Converted = Result<Option<(KeyValueInput, Option<KeyValueOutput>)>, ReadErrorKind>;
+
+/// Whether the values of a store are texts that grow.
+pub(crate) fn has_appends(tape: &Tape, calls: &[Call]) -> bool {
+    let appends = |call: &Call| call.verb == Verb::Request && porcupine::appends(tape, call);
+    calls.iter().any(|call| call.verb == Verb::Append || appends(call))
+}
+
+pub(crate) fn read(
+    context: &mut Context<'_>,
+) -> Result<(Content, Vec<FailedWrite>, Versions), ReadError> {
+    let (tape, calls) = (context.tape, &context.file.calls);
+    let is_text = has_appends(tape, calls);
+    let mut reader =
+        Reader { context, is_text, nothing: None, has_empty: false, failed: Vec::new() };
+    reader.nothing = calls.iter().find_map(|call| reader.written_nothing(call));
+    let (mut operations, mut versions) = (Vec::with_capacity(calls.len()), Versions::new());
+    let mut unchecked = 0;
+    for call in calls {
+        let converted = if call.verb == Verb::Request {
+            let request = porcupine::request(tape, call).map_err(|kind| kind.at(call.line))?;
+            unchecked += usize::from(request.is_none());
+            request.map_or(Ok(None), |request| reader.request(call, request))
+        } else {
+            reader.operation(call)
+        };
+        let Some((input, output)) = converted.map_err(|kind| kind.at(call.line))? else { continue };
+        if !matches!(input.call, KeyValueCall::Get | KeyValueCall::Delete) {
+            let version = reader.context.place_of_write(call).map_err(|kind| kind.at(call.line))?;
+            versions.extend(version.map(|version| (call.line, version)));
+        }
+        let completion = output.map(|output| Completion { at: call.returned, output });
+        let (id, process, call) = (call.line, call.process, call.call);
+        operations.push(Operation { id, process, call, input, completion });
+    }
+    let history = History::from_operations(operations).map_err(ReadError::of_history)?;
+
+    let Reader { nothing, has_empty, failed, .. } = reader;
+    if has_empty {
+        context.note("an empty value counts as a missing one, because values are appended");
+    }
+    if unchecked > 0 {
+        let note = format!("{unchecked} requests are not checked, such as reads of several keys");
+        context.notes.push(note);
+    }
+    let stated = context.initial.map(|value| context.names.given(value));
+    let symbols = std::mem::take(&mut context.names.symbols);
+    let model = match (&context.options.initial, stated.or(nothing)) {
+        (Initial::Unknown, _) => {
+            let mut model = KeyValue::with_unknown_initial(symbols);
+            model.rule_out_failed_writes(&history, failed.iter().map(|it| (it.input, it.call)));
+            model
+        }
+        (Initial::Absent | Initial::Value(_), Some(value)) => {
+            KeyValue::with_initial(symbols, value)
+        }
+        (Initial::Absent | Initial::Value(_), None) => KeyValue::new(symbols),
+    };
+    Ok((Content::Store(model, history), failed, versions))
+}
+
+struct Reader<'a, 'b> {
+    context: &'a mut Context<'b>,
+    /// Appends start from nothing, so that a missing value and an empty one are equal.
+    is_text: bool,
+    /// The value that stands for a missing one, if a cas or an append can leave a key without a
+    /// value. The model has no other way to express that.
+    nothing: Option<Symbol>,
+    has_empty: bool,
+    failed: Vec<FailedWrite>,
+}
+
+impl Reader<'_, '_> {
+    fn is_absent(&self, node: Node) -> bool {
+        match self.context.tape.value(node) {
+            Value::Nil | Value::Missing => true,
+            Value::Scalar(text) => self.is_text && self.context.tape.is_any(text, &[""]),
+            Value::Bool(_) | Value::List(_) | Value::Set(_) | Value::Map(_) => false,
+        }
+    }
+
+    /// The name for a missing value, if this call is a cas or an append that writes one.
+    fn written_nothing(&mut self, call: &Call) -> Option<Symbol> {
+        let tape = self.context.tape;
+        let written = if call.verb == Verb::Cas {
+            tape.parts(tape.list(call.input?)?).last()
+        } else {
+            call.input.filter(|_| call.verb == Verb::Append)
+        };
+        let written = written.filter(|written| self.is_absent(*written))?;
+        let names = &mut self.context.names;
+        Some(if self.is_text { names.symbols.intern(b"") } else { names.value(written) })
+    }
+
+    /// A value, or `None` for a missing one.
+    fn maybe(&mut self, node: Option<Node>) -> Result<Option<Symbol>, ReadErrorKind> {
+        let tape = self.context.tape;
+        let Some(node) = node else { return Ok(self.nothing) };
+        if self.is_absent(node) {
+            self.has_empty |= tape.scalar(Some(node)).is_some();
+            return Ok(self.nothing);
+        }
+        if self.is_text && tape.scalar(Some(node)).is_none() {
+            return Err(ReadErrorKind::invalid(
+                format!("the store appends to strings, but {} is no string", short(tape, node)),
+                "Record appends to lists as transactions, such as [[:append key 1]].",
+            ));
+        }
+        Ok(Some(self.context.names.value(node)))
+    }
+
+    /// A value that a cas or an append writes.
+    fn written(&mut self, node: Option<Node>) -> Result<Symbol, ReadErrorKind> {
+        let value = self.maybe(node)?;
+        Ok(value.unwrap_or_else(|| self.context.names.symbols.intern(b"")))
+    }
+
+    fn asked(&mut self, verb: Verb, value: Option<Node>) -> Result<KeyValueCall, ReadErrorKind> {
+        let tape = self.context.tape;
+        #[expect(clippy::wildcard_enum_match_arm, reason = "a store has few of all functions")]
+        Ok(match verb {
+            Verb::Read => KeyValueCall::Get,
+            Verb::Delete => self.nothing.map_or(KeyValueCall::Delete, KeyValueCall::Put),
+            Verb::Write => self.maybe(value)?.map_or(KeyValueCall::Delete, KeyValueCall::Put),
+            Verb::Append => KeyValueCall::Append(self.written(value)?),
+            Verb::Cas => {
+                let value = value.ok_or_else(missing_value)?;
+                let mut parts = tape.list(value).into_iter().flat_map(|list| tape.parts(list));
+                let (expected, new) = match [(); 4].map(|()| parts.next()) {
+                    [expected, new @ Some(_), None, _] => (expected, new),
+                    // A flat cas has its key first.
+                    [_, expected, new @ Some(_), None] if self.context.file.has_events => {
+                        (expected, new)
+                    }
+                    _ => {
+                        let problem = format!("the value of a cas is {}", short(tape, value));
+                        return Err(ReadErrorKind::invalid(problem, "It is [expected, new]."));
+                    }
+                };
+                KeyValueCall::Cas { expected: self.maybe(expected)?, new: self.written(new)? }
+            }
+            verb => return Err(foreign(verb, "a store has read, write, cas, append and delete")),
+        })
+    }
+
+    fn request(&mut self, call: &Call, request: Request) -> Converted {
+        let key = self.context.names.key(request.key);
+        let input = KeyValueInput { key, call: self.asked(request.verb, request.value)? };
+        Ok(match (request.verb == Verb::Read, request.found) {
+            _ if call.outcome == Outcome::Failed => None,
+            (true, None) => None,
+            (true, Some(found)) => {
+                let found = self.maybe(found)?;
+                Some((input, Some(found.map_or(KeyValueOutput::Absent, KeyValueOutput::Value))))
+            }
+            (false, found) => Some((input, found.map(|_| KeyValueOutput::Done))),
+        })
+    }
+
+    fn operation(&mut self, call: &Call) -> Converted {
+        let needs_value = matches!(call.verb, Verb::Write | Verb::Append | Verb::Cas);
+        if needs_value && call.outcome == Outcome::Failed && self.context.tape.is_nil(call.input) {
+            return Ok(None);
+        }
+        if needs_value && call.input.is_none() {
+            return Err(missing_value());
+        }
+        let key = self.context.names.key(call.key);
+        let input = KeyValueInput { key, call: self.asked(call.verb, call.input)? };
+        let output = match call.outcome {
+            Outcome::Ok => self.output(call, input.call)?,
+            Outcome::Failed => self.fail(call, input),
+            Outcome::Unknown | Outcome::Open(_) => {
+                return Ok((input.call != KeyValueCall::Get).then_some((input, None)));
+            }
+        };
+        Ok(output.map(|output| (input, Some(output))))
+    }
+
+    /// Keeps a failed write for explanations. Returns an output if the operation failed because the
+    /// key had no value, which is a read of nil. Any other cas may have been refused.
+    fn fail(&mut self, call: &Call, input: KeyValueInput) -> Option<KeyValueOutput> {
+        let tape = self.context.tape;
+        if input.call != KeyValueCall::Get {
+            let error = call.error.map(|error| short(tape, error));
+            self.failed.push(FailedWrite { line: call.end_line, input, error, call: call.call });
+        }
+        let output = match input.call {
+            KeyValueCall::Get => self.nothing.map_or(KeyValueOutput::Absent, KeyValueOutput::Value),
+            KeyValueCall::Cas { expected, .. } if expected != self.nothing => {
+                KeyValueOutput::Was(self.nothing)
+            }
+            KeyValueCall::Cas { .. }
+            | KeyValueCall::Put(_)
+            | KeyValueCall::Append(_)
+            | KeyValueCall::Delete => return None,
+        };
+        call.error.filter(|error| call.returned < NEVER && is_not_found(&show(tape, *error)))?;
+        self.context.is_nil_absent(call).then_some(output)
+    }
+
+    /// The output of an operation that succeeded. `None` if it says nothing.
+    fn output(
+        &mut self,
+        call: &Call,
+        asked: KeyValueCall,
+    ) -> Result<Option<KeyValueOutput>, ReadErrorKind> {
+        let tape = self.context.tape;
+        let version = || {
+            let version = tape.scalar(call.version).map(|it| tape.text(it).parse::<u64>());
+            version.transpose().map_err(|_| {
+                let remedy = "Versions of absences count from 1.";
+                ReadErrorKind::invalid("the version is no number", remedy)
+            })
+        };
+        Ok(Some(match asked {
+            KeyValueCall::Get => {
+                let Some(mut found) = self.context.seen(call) else { return Ok(None) };
+                if !self.context.file.has_events {
+                    // Some operations have what they read as their value.
+                    found = Some(found.or_else(|| tape.present(call.input)).ok_or_else(|| {
+                        let remedy = "Add the value that was read. If there was none, it is null.";
+                        ReadErrorKind::invalid("missing field `output`", remedy)
+                    })?);
+                }
+                match self.maybe(found)? {
+                    Some(value) => KeyValueOutput::Value(value),
+                    None => version()?.map_or(KeyValueOutput::Absent, KeyValueOutput::AbsentSince),
+                }
+            }
+            KeyValueCall::Put(_) | KeyValueCall::Append(_) => KeyValueOutput::Done,
+            KeyValueCall::Delete => {
+                version()?.map_or(KeyValueOutput::Done, KeyValueOutput::Deleted)
+            }
+            KeyValueCall::Cas { .. } => self.swapped(call.output)?,
+        }))
+    }
+
+    /// The output of a cas: whether it replaced the value, or an object that says so.
+    fn swapped(&mut self, output: Option<Node>) -> Result<KeyValueOutput, ReadErrorKind> {
+        let tape = self.context.tape;
+        match output.map(|output| tape.value(output)) {
+            Some(Value::Bool(false)) => Ok(KeyValueOutput::NotSwapped),
+            Some(Value::Bool(true)) => Ok(KeyValueOutput::Swapped),
+            // An event repeats the values of the call.
+            _ if self.context.file.has_events => Ok(KeyValueOutput::Swapped),
+            Some(Value::Map(fields)) => {
+                let was = tape.pairs(fields).find(|(name, _)| show(tape, *name) == "was");
+                Ok(match (tape.bool(tape.field(output, &["ok"])), was) {
+                    (Some(true) | None, _) => KeyValueOutput::Swapped,
+                    (Some(false), None) => KeyValueOutput::NotSwapped,
+                    (Some(false), Some((_, was))) => KeyValueOutput::Was(self.maybe(Some(was))?),
+                })
+            }
+            Some(_) | None => Err(ReadErrorKind::invalid(
+                "the output of a cas does not say whether it replaced the value",
+                "It is true, false, or {\"ok\":false,\"was\":value}.",
+            )),
+        }
+    }
+}
