@@ -72,6 +72,34 @@ impl Operation {
     }
 }
 
+/// Whether the primary's service could decode the operations of an entry.
+///
+/// The answer is in the log, because a service with other types may execute the entry later. That
+/// service must neither skip an operation that took effect, nor execute one that was rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decoding {
+    /// The entry has no operation, or the service does not say what it can decode.
+    Unchecked,
+    /// The primary could decode all operations.
+    Accepted,
+    /// The entry has a single operation, which the primary could not decode.
+    Rejected,
+}
+
+impl Decoding {
+    /// The value of [`Header::clients_max`] that records this answer, for a primary with `limit`.
+    ///
+    /// Only a registration needs that field, and no configuration has either of the two special
+    /// values. So replicas of version 0.2.0 can share a log with such entries.
+    pub(crate) const fn in_clients_max(self, limit: u32) -> u32 {
+        match self {
+            Self::Unchecked => limit,
+            Self::Accepted => 0,
+            Self::Rejected => u32::MAX,
+        }
+    }
+}
+
 /// The header of a log entry.
 ///
 /// Headers with equal checksums are equal, and so are their entries.
@@ -111,7 +139,8 @@ pub struct Header {
     pub begins_timeline: bool,
     /// The maximum number of sessions after this entry is executed: the primary's
     /// [`Configuration::clients_max`](crate::configuration::Configuration::clients_max). It is in
-    /// the log because all replicas must evict the same sessions.
+    /// the log because all replicas must evict the same sessions. An entry with operations may have
+    /// its [`Header::decoding`] here instead.
     pub clients_max: u32,
     /// The disk of each replica. From this entry on, only votes and acknowledgements from these
     /// disks count.
@@ -201,6 +230,16 @@ impl Header {
     #[must_use]
     pub const fn excludes(&self, replica: ReplicaIndex) -> bool {
         self.removed.both(self.removed_before).contains(replica)
+    }
+
+    /// Whether the primary's service could decode the operations of the entry.
+    #[must_use]
+    pub const fn decoding(&self) -> Decoding {
+        match (self.operation, self.clients_max) {
+            (Operation::Apply | Operation::Batch, 0) => Decoding::Accepted,
+            (Operation::Apply, u32::MAX) => Decoding::Rejected,
+            _ => Decoding::Unchecked,
+        }
     }
 
     /// Computes the checksum of the other fields.

@@ -351,6 +351,9 @@ pub enum Halt {
     /// The disk was formatted with another
     /// [`checkpoint_interval`](crate::configuration::Configuration::checkpoint_interval).
     CheckpointIntervalDiffers,
+    /// The service cannot decode a committed operation that the primary's service could decode. The
+    /// disk is intact, and the replica continues with a service that knows the operation.
+    Undecodable,
 }
 
 /// The reason why a replica ignored a message.

@@ -33,10 +33,17 @@ pub trait Service: Serialize + DeserializeOwned {
 
 impl<S: Service> StateMachine for S {
     fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
-        // A client with other types must not crash all replicas, so it gets the reply `None`.
+        // A primary of version 0.2.0 does not check the operations that it writes to the log.
         let operation = decode_operation::<S>(operation);
-        let result = operation.map(|operation| Service::apply(self, operation));
-        reply.extend(postcard::to_allocvec(&result).expect("postcard supports the reply's type"));
+        put_reply(operation.map(|operation| Service::apply(self, operation)).as_ref(), reply);
+    }
+
+    fn can_decode(&self, operation: &[u8]) -> Option<bool> {
+        Some(decode_operation::<S>(operation).is_some())
+    }
+
+    fn reject(&self, reply: &mut Vec<u8>) {
+        put_reply::<S::Reply>(None, reply);
     }
 
     fn snapshot(&self, snapshot: &mut Vec<u8>) {
@@ -44,8 +51,16 @@ impl<S: Service> StateMachine for S {
     }
 
     fn restore(&mut self, snapshot: &[u8]) {
-        *self = decode(snapshot).expect("the snapshot has the type of the state");
+        *self = decode(snapshot).expect(
+            "the service cannot decode its checkpoint. Start a version whose state has the type \
+             that wrote the checkpoint",
+        );
     }
+}
+
+/// Appends the result of an operation. `None` tells the client that the operation was rejected.
+fn put_reply<R: Serialize>(result: Option<&R>, reply: &mut Vec<u8>) {
+    reply.extend(postcard::to_allocvec(&result).expect("postcard supports the reply's type"));
 }
 
 /// The reason why the bytes from a service contain no reply.
@@ -129,6 +144,11 @@ mod tests {
         for operation in [&[1][..], &[1, 2, 3]] {
             let reply = reply_to(&mut sum, operation);
             assert_eq!(decode_reply::<u64>(&reply), Err(ReplyError::Rejected));
+
+            // Checkpoints contain replies, so replicas of version 0.2.0 must have the same bytes.
+            let mut rejection = Vec::new();
+            sum.reject(&mut rejection);
+            assert_eq!((sum.can_decode(operation), rejection), (Some(false), reply));
         }
         assert_eq!(sum, 0);
     }

@@ -45,6 +45,23 @@ pub trait StateMachine {
         self.read(operation, reply)
     }
 
+    /// Whether this version of the service can decode an operation, whatever its state is. A
+    /// service that does not check this returns `None` for all operations.
+    ///
+    /// The primary writes the answer into the log. If it is `false`, all replicas call
+    /// [`StateMachine::reject`] instead of `apply`. If it is `true`, a replica whose own answer is
+    /// `false` halts with [`Halt::Undecodable`](crate::io::Halt::Undecodable).
+    fn can_decode(&self, operation: &[u8]) -> Option<bool> {
+        let _ = operation;
+        None
+    }
+
+    /// Appends the reply to an operation that the primary [could not
+    /// decode](StateMachine::can_decode) to the empty buffer `reply`.
+    fn reject(&self, reply: &mut Vec<u8>) {
+        let _ = reply;
+    }
+
     /// Appends everything that [`StateMachine::restore`] needs. Equal states must give equal bytes.
     fn snapshot(&self, snapshot: &mut Vec<u8>);
 

@@ -84,6 +84,11 @@ const fn explain(halt: Halt) -> &'static str {
         Halt::Diverged => {
             "the state differs from the majority. Check the machine, clear the checkpoints and start again"
         }
+        Halt::Undecodable => {
+            "the log has an operation that this version of the service cannot decode. Nothing is \
+             lost: start a version that knows the operation. Change the type of the operations \
+             only by adding variants at the end of an enum"
+        }
         Halt::ReplicaCountDiffers
         | Halt::SlotsDiffer
         | Halt::BodySizeDiffers

@@ -5,8 +5,8 @@ use alloc::sync::Arc;
 use super::Replica;
 use crate::batch::LoggedRequest;
 use crate::client_table::SessionRecord;
-use crate::header::{Entry, Header, Operation};
-use crate::io::{Effect, Effects, Event, Status};
+use crate::header::{Decoding, Entry, Header, Operation};
+use crate::io::{Effect, Effects, Event, Halt, Status};
 use crate::message::{ClientMessage, Reply};
 use crate::number::{ClientId, OpNumber, Session};
 use crate::state_machine::StateMachine;
@@ -26,8 +26,9 @@ impl<S: StateMachine> Replica<S> {
                 break;
             }
             let entry = Arc::clone(self.journal.entry(op).expect("a durable entry is in the log"));
-            for logged in entry.requests() {
-                self.execute(entry.header(), &logged, effects);
+            if let Err(halt) = self.execute_entry(&entry, effects) {
+                self.halt(halt, effects);
+                break;
             }
             self.commit_min = op;
             effects.event(Event::Committed { op });
@@ -42,6 +43,23 @@ impl<S: StateMachine> Replica<S> {
             self.find_successor(effects);
             self.answer_reads(effects);
         }
+    }
+
+    /// Executes all requests of an entry, or none if this service would have to skip one of them.
+    pub(super) fn execute_entry(
+        &mut self,
+        entry: &Entry,
+        effects: &mut Effects,
+    ) -> Result<(), Halt> {
+        if entry.header().decoding() == Decoding::Accepted
+            && entry.requests().any(|it| self.state_machine.can_decode(it.body) == Some(false))
+        {
+            return Err(Halt::Undecodable);
+        }
+        for logged in entry.requests() {
+            self.execute(entry.header(), &logged, effects);
+        }
+        Ok(())
     }
 
     /// Executes a request, unless it is a duplicate or its session does not exist. So each request
@@ -69,7 +87,9 @@ impl<S: StateMachine> Replica<S> {
             }
         };
         self.reply_buffer.clear();
-        if logged.operation == Operation::Apply {
+        if header.decoding() == Decoding::Rejected {
+            self.state_machine.reject(&mut self.reply_buffer);
+        } else if logged.operation == Operation::Apply {
             self.state_machine.apply_at(header.timestamp, logged.body, &mut self.reply_buffer);
         }
         let result = self.client_table.share(client, &self.reply_buffer);

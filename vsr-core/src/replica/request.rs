@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::Replica;
 use crate::batch::{self, BATCHED_SIZE, LoggedRequest};
 use crate::checksum::Checksum;
-use crate::header::{Entry, Header, Operation};
+use crate::header::{Decoding, Entry, Header, Operation};
 use crate::io::{Effect, Effects, Event, Ignored, Status};
 use crate::message::{
     ClientMessage, Command, Eviction, Introduction, Prepare, Refusal, RefusalReason, Request,
@@ -288,13 +288,16 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Takes the first requests of the queue that fit into one entry. A registration has an entry
-    /// of its own, because the op-number names its session.
+    /// of its own, because the op-number names its session. An operation that the service cannot
+    /// decode has its own entry too, because the header marks it as rejected.
     fn take_batch(&mut self) -> Vec<Arc<Request>> {
         let mut batch = Vec::new();
         let mut room = self.configuration.body_size_max as usize;
         while let Some(QueuedRequest { request, .. }) = self.queue.front() {
             let size = BATCHED_SIZE + request.body.len();
-            let fits = size <= room && request.operation == Operation::Apply;
+            let fits = size <= room
+                && request.operation == Operation::Apply
+                && self.state_machine.can_decode(&request.body) != Some(false);
             if !fits && !batch.is_empty() {
                 break;
             }
@@ -367,12 +370,25 @@ impl<S: StateMachine> Replica<S> {
             op: head.op.next(),
             timestamp: self.next_timestamp(),
             size: u32::try_from(body.len()).expect("the size was checked before"),
-            clients_max: self.configuration.clients_max,
+            clients_max: self
+                .decoding(&header, body)
+                .in_clients_max(self.configuration.clients_max),
             begins_timeline: head.op == self.primary.first_op,
             ..header
         };
         header.seal();
         Entry::new(header, body).expect("the header describes this body")
+    }
+
+    /// Whether the service can decode the operations of a new entry. The first one decides, because
+    /// a batch has no operation that the service cannot decode.
+    fn decoding(&self, header: &Header, body: &[u8]) -> Decoding {
+        let first = batch::requests(header, body).find(|it| it.operation == Operation::Apply);
+        match first.and_then(|logged| self.state_machine.can_decode(logged.body)) {
+            None => Decoding::Unchecked,
+            Some(true) => Decoding::Accepted,
+            Some(false) => Decoding::Rejected,
+        }
     }
 
     /// The timestamp of an entry that is prepared now.

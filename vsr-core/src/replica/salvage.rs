@@ -47,9 +47,7 @@ impl<S: StateMachine> Replica<S> {
         while self.commit_min < self.journal.op()
             && let Some(entry) = self.journal.entry(self.commit_min.next()).map(Arc::clone)
         {
-            for logged in entry.requests() {
-                self.execute(entry.header(), &logged, effects);
-            }
+            self.execute_entry(&entry, effects)?;
             self.commit_min = entry.header().op;
         }
         let last = *self.journal.header(self.commit_min).expect("it was just executed");

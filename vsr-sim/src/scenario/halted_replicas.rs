@@ -53,7 +53,8 @@ impl Run<'_> {
                 | Halt::SlotsDiffer
                 | Halt::BodySizeDiffers
                 | Halt::PipelineDiffers
-                | Halt::CheckpointIntervalDiffers => false,
+                | Halt::CheckpointIntervalDiffers
+                | Halt::Undecodable => false,
                 _ => unreachable!("Clippy demands an arm for each variant"),
             };
             if !is_excused {

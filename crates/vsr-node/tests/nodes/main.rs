@@ -4,3 +4,4 @@ mod cluster;
 mod open;
 mod security;
 mod typed;
+mod versions;
