@@ -19,7 +19,8 @@ pub(crate) struct PasswordFiles {
     #[arg(long)]
     password_file: Option<PathBuf>,
     /// A file with the passwords of the user `admin`, who may also change the cluster and take
-    /// backups. Without it, only clients on this machine may do so
+    /// backups. Without it, only clients on this machine may change the cluster, and backups work
+    /// only if clients need no credentials
     #[arg(long)]
     admin_password_file: Option<PathBuf>,
 }

@@ -80,6 +80,9 @@ impl ProtectionOptions {
             None if self.insecure => (Security::Insecure, None),
             None => (Security::Loopback, None),
         };
+        if clients.is_none() && !passwords.is_empty() {
+            tracing::warn!("without --tls-cert, the port for nodes needs no password");
+        }
         let needs_password = !passwords.is_empty() || self.tls_client_ca.is_some();
         let backups = Access {
             passwords: needs_password.then(|| passwords.clone()),
@@ -116,13 +119,8 @@ impl ProtectionOptions {
             return Some((gap, "Add --password-file or --tls-client-ca".to_owned()));
         }
 
-        let gap = match node.map(String::as_str).or_else(|| listener.copied()) {
-            Some(address) => format!("{address} is not a loopback address, and TLS is off"),
-            None if passwords.is_empty() => return None,
-            None => "without TLS, any user of this machine can bypass the passwords through the \
-                     port for nodes"
-                .to_owned(),
-        };
+        let address = node.map(String::as_str).or_else(|| listener.copied())?;
+        let gap = format!("{address} is not a loopback address, and TLS is off");
         let more = if open_listener.is_some() { ", and --password-file for clients" } else { "" };
         Some((gap, format!("{ADD_TLS}{more}")))
     }

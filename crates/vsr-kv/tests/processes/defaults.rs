@@ -29,13 +29,14 @@ fn node_refuses_to_leave_a_port_open_unless_it_is_insecure() -> Tested {
         ("--listen 0.0.0.0:1 TLS", no_password),
         ("--listen 0.0.0.0:1 TLS --admin-password-file secret", no_password),
         ("--sentinel-listen 0.0.0.0:1 --announce other:1 TLS", no_password),
-        ("--password-file secret", "can bypass the passwords"),
     ] {
         cluster.fail(&serve(options), 2, text)?;
         cluster.fail(&serve(&format!("{options} --insecure")), 1, ACCEPTED)?;
     }
     for options in [
         "--nodes localhost:1,[::1]:1 --metrics 0.0.0.0:1",
+        "--password-file secret",
+        "--admin-password-file secret --metrics 0.0.0.0:1",
         "--nodes 127.0.0.1:1,other:1 TLS",
         "--listen 0.0.0.0:1 TLS --password-file secret",
         "--listen 0.0.0.0:1 TLS --tls-client-ca nodes/ca.pem",
@@ -69,7 +70,7 @@ fn other_machine_gets_a_backup_only_with_the_password_and_insecure() -> Tested {
         backup --from 192.0.2.1:8379 --insecure
         kill -9 $!; wait
         echo word >admin
-        start --admin-password-file admin --insecure
+        start --admin-password-file admin
         backup --from 192.0.2.1:8379 --admin-password-file admin
         backup --from 192.0.2.1:8379 --insecure
         backup --from 192.0.2.1:8379 --admin-password-file admin --insecure"#;

@@ -196,7 +196,7 @@ fn passwords_guard_the_data_the_members_and_backups() -> Tested {
     let mut cluster = Cluster::format(1)?;
     fs::write(cluster.directory.path().join("user"), "old\nnew\n")?;
     fs::write(cluster.directory.path().join("admin"), "root\n")?;
-    cluster.start(0, "--password-file user --admin-password-file admin --insecure")?;
+    cluster.start(0, "--password-file user --admin-password-file admin")?;
     wait_until(|| cluster.ask(0, "AUTH old,PING") == "+OK +PONG");
     for (commands, replies) in [
         ("INCR n,INFO,HELLO 3,MULTI,SENTINEL MASTERS", "-NOAUTH -NOAUTH -NOAUTH -NOAUTH -NOAUTH"),

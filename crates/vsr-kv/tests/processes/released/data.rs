@@ -98,7 +98,7 @@ fn node_keeps_stray_files_and_its_passwords() -> Tested {
         fs::copy(frozen(name), cluster.path(name))?;
     }
 
-    cluster.start(0, "--password-file password --admin-password-file admin-password --insecure")?;
+    cluster.start(0, "--password-file password --admin-password-file admin-password")?;
     let logins = "AUTH wrong,AUTH 6f1d0c3a9b8e4725a1c2d3e4f5061728,AUTH néxt#one,\
         AUTH admin 0a1b2c3d4e5f60718293a4b5c6d7e8f9";
     assert_eq!(cluster.ask(0, logins), "-WRONGPASS +OK +OK +OK");
