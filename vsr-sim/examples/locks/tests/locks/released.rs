@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use ruzstd::decoding::StreamingDecoder;
 
@@ -29,7 +30,24 @@ macro_rules! program {
     };
 }
 
-program!(bank);
+// This program sweeps a hundred seeds, so its `#[test]` stands for a slow test.
+program!(bank use test_kind::slow as test;);
+
+#[test]
+fn bank_passes_its_first_seeds() -> Tested {
+    let mut tests = Command::new(std::env::current_exe()?);
+    tests.args(["--ignored", "released::bank::"]);
+    let output = tests.env("VSR_SIM_SEED", "0..3").output()?;
+    assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 2 passed"), "{output:?}");
+    Ok(())
+}
+
+#[test]
+fn sweep_of_the_lock_service_is_that_of_the_current_program() -> Tested {
+    let is_same = fs::read_to_string(frozen("locks.rs"))? == include_str!("../../src/main.rs");
+    assert!(is_same, "remove this test and `test = false` in Cargo.toml, so that both sweeps run");
+    Ok(())
+}
 
 // This program uses fixed ports, so it is only compiled.
 program!(sum);
@@ -106,7 +124,7 @@ fn commands_for_three_machines_name_the_upgrade_step() -> Tested {
     let directory = tempfile::tempdir()?;
     // Without a valid index and operation, neither command could use an address anyway.
     for arguments in [&["serve", "--index", "9", "--directory", "data"][..], &["call", "?"]] {
-        let mut command = std::process::Command::new(PROGRAM);
+        let mut command = Command::new(PROGRAM);
         command.args(arguments).current_dir(&directory);
         command.args(["--nodes", "192.0.2.1:7100,192.0.2.2:7100,192.0.2.3:7100"]);
         let output = command.output()?;
