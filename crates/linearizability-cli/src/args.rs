@@ -168,7 +168,7 @@ enum AssumptionArg {
     ValueOfCall,
     /// A write whose return has another value than its call wrote the value of the return.
     ValueOfReturn,
-    /// A counter or a key of transactions may have started with any value.
+    /// A counter or a key may have started with any value, even one that hides an early anomaly.
     AnyFirstValue,
     /// The `version` or `revision` of a write is its place in the order of writes.
     OrderedVersions,

@@ -181,15 +181,17 @@ pub fn read_texts(
     let server = |call: &Call| call.server.map(|server| (call.line, short(&tape, server)));
     let servers = file.calls.iter().filter_map(server).collect();
     let faults = std::mem::take(&mut file.faults);
+    let completed = file.calls.iter().filter(|call| call.may_be_ok()).count();
+    let unsettled = (!file.is_settled()).then(|| file.clone());
 
     let (source, mut reading) = (Source::new(tape, options)?, Reading::default());
     let Interpretation { content, model, notes, failed, versions, processes } =
-        interpret(&source, &file, &mut reading, stop)?;
+        interpret(&source, &mut file, &mut reading, stop)?;
     Ok(Recording {
         content,
         format: format!("{}, {model}", file.format),
         notes,
-        completed: file.calls.iter().filter(|call| call.may_be_ok()).count(),
+        completed,
         failed,
         faults,
         processes,
@@ -197,6 +199,6 @@ pub fn read_texts(
         has_times: file.has_times,
         versions,
         scale: file.scale,
-        readings: Readings::new(source, file, reading),
+        readings: Readings::new(source, unsettled.unwrap_or(file), reading),
     })
 }

@@ -50,6 +50,8 @@ fn unsupported_workloads_are_refused() {
         events(&["0 add [0 \"a\"]", "0 add [0 \"b\"]", "1 read [0 nil] -> [0 [nil \"a\"]]"]);
     expect(&sequential, &[], 2, &["line 6", "`sequential` workload, which is not supported"]);
     expect(&sequential, &["--model", "set"], 11, &["never added: nil"]);
+    let several = events(&["0 write {:x 1}", "0 write {:y 2}", "1 read {:x nil} -> {:x 1}"]);
+    expect(&several, &[], 2, &["line 5", "a read of several keys, which is not supported"]);
     let lists = events(&["0 append 1", "1 read nil -> [1]"]);
     expect(&lists, &[], 2, &["Record appends to lists as transactions"]);
 }

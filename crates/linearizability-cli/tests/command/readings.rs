@@ -145,6 +145,21 @@ fn a_read_before_the_only_write_of_its_value_may_be_an_anomaly_or_a_leftover() {
 }
 
 #[test]
+fn the_value_of_a_failed_cas_may_be_a_leftover() {
+    let history = |write| events(&[write, "1 read nil -> 3"]).replacen(":ok", ":fail", 1);
+    expect(&history("0 cas [1 3]"), &[], 20, &["the failed cas in line 2", "--initial absent"]);
+    expect(&history("0 write 3"), &[], 11, &["its only write is recorded as failed"]);
+    expect(&history("0 write 3"), &["--assume", "any-first-value"], 0, &[]);
+}
+
+#[test]
+fn elle_defines_a_read_of_nil_and_knossos_does_not() {
+    expect(&events(&["0 txn [[:w :x 1]]", "1 txn [[:r :x nil]]"]), &[], 11, &[]);
+    let knossos = events(&["0 txn [[:write :x 1]]", "1 txn [[:read :x nil]]"]);
+    expect(&knossos, &[], 20, &["With --nil absent, the history fails"]);
+}
+
+#[test]
 fn a_word_beside_the_value_of_a_return_is_a_result_only_if_it_was_written() {
     let history = |word: &str| {
         let write = events(&["0 write \"done\""]);
@@ -160,6 +175,8 @@ fn a_write_may_have_its_value_only_in_its_return() {
     expect(&late, &[], 0, &[]);
     expect(&events(&["0 write nil -> 4", "1 read nil -> 5"]), &[], 11, &[]);
     expect(&(late + &events(&["2 write nil -> ?"])), &[], 2, &["line 5", "any value"]);
+    let adds = events(&["0 add nil -> 5", "0 add nil -> 5", "1 read nil -> 10"]);
+    expect(&adds, &[], 20, &["With --assume value-of-return, the history passes"]);
     expect(&events(&["0 write 3 -> \"OK\"", "1 read nil -> 3"]), &[], 0, &[]);
     for (read, of_call, of_return) in [("1 read nil -> 3", 0, 11), ("1 read nil -> 4", 11, 0)] {
         let both = events(&["0 write 3 -> 4", read]);
@@ -178,7 +195,8 @@ fn pairs_are_keyed_if_a_read_is_called_with_its_key() {
     let open = history("1 read [1 5]");
     expect(&open, &[], 20, &["With --assume plain-pairs, the history fails"]);
     expect(&open, &["--assume", "keyed-pairs"], 0, &[]);
-    expect(&history("1 read [1 nil] -> 5"), &[], 20, &["--assume keyed-pairs"]);
+    let without_key = events(&["0 add [1 5]", "1 read [1 nil] -> [5]"]);
+    expect(&without_key, &[], 20, &["--assume keyed-pairs"]);
 }
 
 #[test]

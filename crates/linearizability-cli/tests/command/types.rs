@@ -73,6 +73,8 @@ fn registers_hold_the_values_of_edn() {
     let first = events(&["0 read nil -> {:a 1, :b [2]}"]);
     expect(&first, &["--initial", r#"{"b":[2],"a":1}"#], 0, &[]);
     expect(&first, &["--initial", "{:a 1}"], 11, &[]);
+    expect(&events(&["0 read nil -> [1 2]", "0 write 1"]), &[], 0, &["registers"]);
+    expect(&events(&["0 write 1", "0 cas [0 1 2]"]), &[], 2, &["It is [expected, new]"]);
     let deep = format!("0 write {}", "[".repeat(200));
     expect(&events(&[&deep]), &[], 2, &["line 1: column", "more than 128 levels deep"]);
 }

@@ -109,7 +109,7 @@ pub enum Assumption {
     ValueOfCall,
     /// If the call and the return of a write have different values, it wrote that of the return.
     ValueOfReturn,
-    /// A counter or a key of transactions may have started with any value, even one that makes an
+    /// A counter or a key may have started with any value, even one that makes an
     /// early anomaly look right.
     AnyFirstValue,
     /// The versions of writes show their order.

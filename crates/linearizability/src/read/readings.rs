@@ -100,7 +100,8 @@ impl Readings {
         pending.add(Chosen::new(), &file.asked);
         while let Some(chosen) = pending.queue.pop_front() {
             let mut reading = Reading { chosen, asked: BTreeMap::new() };
-            let verdict = match interpret(&file.source, &file.calls, &mut reading, stop) {
+            let verdict = match interpret(&file.source, &mut file.calls.clone(), &mut reading, stop)
+            {
                 Ok(other) => check(&other.content, &other.versions),
                 Err(error) if matches!(error.kind, ReadErrorKind::Stopped) => None,
                 // The file is no history in this reading, so the reading is not what it means.

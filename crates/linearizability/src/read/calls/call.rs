@@ -142,14 +142,25 @@ pub(crate) struct Calls {
     pub(crate) gap: Option<Gap>,
     /// How many time units are one unit of the file.
     pub(crate) scale: i64,
+    /// Whether [`Calls::separate`] has run.
+    pub(crate) is_separate: bool,
     pub(crate) faults: Vec<Fault>,
     pub(crate) notes: Vec<String>,
 }
 
 impl Calls {
+    /// Whether the key, the input, the output and the outcome of each call are the same in every
+    /// reading.
+    pub(crate) const fn is_settled(&self) -> bool {
+        !self.has_events && self.open_fields.is_empty()
+    }
+
     /// Gives a process of its own to each operation that never returns, or that overlaps another
     /// one of its process.
     pub(crate) fn separate(&mut self) {
+        if std::mem::replace(&mut self.is_separate, true) {
+            return;
+        }
         let place = |(index, call): (usize, &Call)| (call.process, call.call, call.returned, index);
         let mut order: Vec<_> = self.calls.iter().enumerate().map(place).collect();
         order.sort_unstable();

@@ -55,15 +55,16 @@ impl Interpretation {
 }
 
 /// Reads calls as a history. `reading` answers the open questions, and learns which ones came up.
+///
+/// The calls are changed. If [`Calls::is_settled`] held, they can still be read in other ways.
 pub(crate) fn interpret(
     source: &Source,
-    file: &Calls,
+    file: &mut Calls,
     reading: &mut Reading,
     stop: Stop<'_>,
 ) -> Result<Interpretation, ReadError> {
     let Source { tape, options, initial } = source;
-    let mut file = file.clone();
-    let model = settle(tape, &mut file, options, reading)?;
+    let model = settle(tape, file, options, reading)?;
     let is_text = model == ModelName::Store && store::has_appends(tape, &file.calls);
     let mut spelling = match options.compare {
         Compare::Text if !is_text => Spelling::Numeric,
@@ -73,7 +74,7 @@ pub(crate) fn interpret(
     loop {
         let mut context = Context {
             tape,
-            file: &file,
+            file,
             options,
             initial: *initial,
             reading,
@@ -103,7 +104,7 @@ pub(crate) fn interpret(
             notes.push(format!("reads of nil are ignored ({} of them)", context.ignored_reads));
         }
         notes.append(&mut context.notes);
-        return Ok(Interpretation { notes, processes: file.processes.names, ..found });
+        return Ok(Interpretation { notes, processes: file.processes.names.clone(), ..found });
     }
 }
 
@@ -124,13 +125,9 @@ fn settle(
     let recognized = || recognize::model(tape, &file.calls, &mut file.notes);
     let model = options.model.map_or_else(recognized, Ok)?;
     prepare::settle_outcomes(file, model, reading);
-    // A counter returns its total, and a log or a watched store returns an offset.
-    let returns_numbers = matches!(
-        model,
-        ModelName::Counter | ModelName::EventualCounter | ModelName::Log | ModelName::Watches
-    );
-    if file.has_events && !returns_numbers {
-        prepare::settle_inputs(tape, &mut file.calls, assumed, reading)?;
+    // A write to a log or to a watched store returns its offset.
+    if file.has_events && !matches!(model, ModelName::Log | ModelName::Watches) {
+        prepare::settle_inputs(tape, &mut file.calls, model, assumed, reading)?;
     }
     file.separate();
 

@@ -195,10 +195,16 @@ fn question(field: &OpenField, model: ModelName) -> Question {
 pub(crate) fn settle_inputs(
     tape: &Tape,
     calls: &mut [Call],
+    model: ModelName,
     assumed: &[Assumption],
     reading: &mut Reading,
 ) -> Result<(), ReadError> {
+    // A counter may return its total, and an add without a value adds one.
+    let is_counter = matches!(model, ModelName::Counter | ModelName::EventualCounter);
     let writes = |call: &Call| {
+        if is_counter {
+            return call.verb == Verb::Add && tape.is_nil(call.input);
+        }
         let is_write = matches!(call.verb, Verb::Write | Verb::Append | Verb::Cas | Verb::Add);
         is_write || matches!(call.verb, Verb::Enqueue | Verb::Push | Verb::Broadcast)
     };
@@ -210,14 +216,14 @@ pub(crate) fn settle_inputs(
         }
         let is_replaced = match tape.present(call.input) {
             None if tape.scalar(Some(answer)).is_some_and(|it| tape.is_any(it, &["ok"])) => false,
-            None => {
+            None if !is_counter => {
                 late = Some((call.verb, call.line));
                 true
             }
             Some(input) if !is_alike(tape, input, answer) || is_status(tape, answer) => false,
-            Some(_) if assumed.contains(&Assumption::ValueOfCall) => false,
-            Some(_) if assumed.contains(&Assumption::ValueOfReturn) => true,
-            Some(_) => *uses_return.get_or_insert_with(|| {
+            _ if assumed.contains(&Assumption::ValueOfCall) => false,
+            _ if assumed.contains(&Assumption::ValueOfReturn) => true,
+            Some(_) | None => *uses_return.get_or_insert_with(|| {
                 let (call, end) = (call.line, call.end_line);
                 let subject =
                     format!("whether line {call} wrote its own value or that of line {end}");

@@ -119,17 +119,25 @@ fn is_counter(tape: &Tape, calls: &[Call]) -> bool {
     inputs.all(is_number) && results(tape, calls, Verb::Add).all(is_number)
 }
 
-/// Whether reads return collections of written values, and never a written value itself. Each write
+/// Whether reads return collections of earlier writes, and never a written value itself. Each write
 /// then adds to a set.
 fn collects_writes(tape: &Tape, calls: &[Call]) -> bool {
     let reads = || results(tape, calls, Verb::Read);
     if reads().next().is_none() || !reads().all(|read| tape.elements(read).is_some()) {
         return false;
     }
-    let writes = calls.iter().filter(|call| call.verb == Verb::Write);
-    let values = writes.filter_map(|call| tape.present(call.input).or(call.answer));
-    let written: Map<String, ()> = values.map(|value| (show(tape, value), ())).collect();
-    let is_written = |value: Node| written.contains_key(&show(tape, value));
-    let mut elements = reads().filter_map(|read| tape.elements(read)).flat_map(|it| tape.parts(it));
-    !reads().any(is_written) && elements.any(is_written)
+    // The first call that writes each value.
+    let mut written: Map<String, i64> = Map::default();
+    for call in calls.iter().filter(|call| call.verb == Verb::Write) {
+        let Some(value) = tape.present(call.input).or(call.answer) else { continue };
+        let first = written.entry(show(tape, value)).or_insert(call.call);
+        *first = call.call.min(*first);
+    }
+    let collects = |read: &Call| {
+        let elements = read.output.and_then(|output| tape.elements(output));
+        let is_earlier =
+            |it| written.get(&show(tape, it)).is_some_and(|call| *call <= read.returned);
+        read.verb == Verb::Read && elements.is_some_and(|it| tape.parts(it).any(is_earlier))
+    };
+    !reads().any(|read| written.contains_key(&show(tape, read))) && calls.iter().any(collects)
 }

@@ -2,17 +2,20 @@
 
 use super::context::{Context, foreign, missing_value};
 use super::porcupine::{self, Request};
+use crate::hash::Map;
 use crate::read::calls::call::{Call, NEVER};
 use crate::read::content::{Content, FailedWrite, Versions};
 use crate::read::error::{ReadError, ReadErrorKind};
-use crate::read::options::Initial;
+use crate::read::options::{Assumption, Initial};
+use crate::read::questions::Topic;
 use crate::read::records::functions::Verb;
 use crate::read::records::record::Outcome;
 use crate::read::records::words::is_not_found;
-use crate::read::values::spelling::{short, show};
+use crate::read::values::spelling::{are_equal, short, show};
 use crate::read::values::tape::{Node, Tape, Value};
 use crate::{
     Completion, History, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, Operation, Symbol,
+    Symbols,
 };
 
 /// An operation with its output, if it has one. `None` if it says nothing.
@@ -64,17 +67,78 @@ pub(crate) fn read(
     let stated = context.initial.map(|value| context.names.given(value));
     let symbols = std::mem::take(&mut context.names.symbols);
     let model = match (&context.options.initial, stated.or(nothing)) {
-        (Initial::Unknown, _) => {
-            let mut model = KeyValue::with_unknown_initial(symbols);
-            model.rule_out_failed_writes(&history, failed.iter().map(|it| (it.input, it.call)));
-            model
-        }
+        (Initial::Unknown, _) => open_store(context, symbols, &history, &failed),
         (Initial::Absent | Initial::Value(_), Some(value)) => {
             KeyValue::with_initial(symbols, value)
         }
         (Initial::Absent | Initial::Value(_), None) => KeyValue::new(symbols),
     };
     Ok((Content::Store(model, history), failed, versions))
+}
+
+/// Refuses a read that is called with a collection other than its result, such as a map of the keys
+/// to read. A register would return its last write instead.
+fn refuse_query(tape: &Tape, read: &Call) -> Result<(), ReadErrorKind> {
+    let parts = read.input.and_then(|input| tape.elements(input).or_else(|| tape.map(input)));
+    let is_query = parts.is_some_and(|parts| tape.parts(parts).next().is_some());
+    if !is_query || read.output.is_none() || are_equal(tape, read.input, read.output) {
+        return Ok(());
+    }
+    Err(ReadErrorKind::invalid(
+        "the read is called with a collection, as in a read of several keys, which is not supported",
+        "Record it as a transaction, such as [[:r key value]]. For a register, use --model kv.",
+    ))
+}
+
+/// A store whose first values are unknown.
+///
+/// A value that only a failed write has is no first value, because reading it shows that the write
+/// took effect. A cas, however, fails whenever the key has another value than the expected one, and
+/// that may be the new value of the cas. Then the verdict must hold with and without that value.
+fn open_store(
+    context: &mut Context<'_>,
+    symbols: Symbols,
+    history: &History<KeyValueInput, KeyValueOutput>,
+    failed: &[FailedWrite],
+) -> KeyValue {
+    let mut model = KeyValue::with_unknown_initial(symbols);
+    if context.options.assumptions.contains(&Assumption::AnyFirstValue) {
+        return model;
+    }
+    let swapped = |write: &FailedWrite| {
+        let KeyValueCall::Cas { new, .. } = write.input.call else { return None };
+        Some((write.input.key, new))
+    };
+    // For the new value of each failed cas, whether the history reads it and whether it writes it.
+    let mut uses: Map<_, [bool; 2]> =
+        failed.iter().filter_map(swapped).map(|it| (it, [false; 2])).collect();
+    for operation in history.operations() {
+        let mut mark = |value: Symbol, index: usize| {
+            uses.get_mut(&(operation.input.key, value)).map(|uses| uses[index] = true)
+        };
+        match (operation.input.call, operation.output()) {
+            (_, Some(KeyValueOutput::Value(value) | KeyValueOutput::Was(Some(value)))) => {
+                mark(*value, 0)
+            }
+            (KeyValueCall::Put(value), _) => mark(value, 1),
+            (KeyValueCall::Cas { expected, new }, Some(KeyValueOutput::Swapped) | None) => {
+                expected.and_then(|value| mark(value, 0));
+                mark(new, 1)
+            }
+            _ => None,
+        };
+    }
+    let is_only_read = |it: &&FailedWrite| swapped(it).is_some_and(|it| uses[&it] == [true, false]);
+    let includes_swaps = failed.iter().find(is_only_read).is_some_and(|cas| {
+        let subject = || {
+            format!("whether the key already had the value of the failed cas in line {}", cas.line)
+        };
+        let answers = ["--assume any-first-value", "--initial absent"];
+        context.reading.is_strict(Topic::FirstValue, subject, answers)
+    });
+    let writes = failed.iter().filter(|write| includes_swaps || swapped(write).is_none());
+    model.rule_out_failed_writes(history, writes.map(|write| (write.input, write.call)));
+    model
 }
 
 struct Reader<'a, 'b> {
@@ -133,7 +197,12 @@ impl Reader<'_, '_> {
         Ok(value.unwrap_or_else(|| self.context.names.symbols.intern(b"")))
     }
 
-    fn asked(&mut self, verb: Verb, value: Option<Node>) -> Result<KeyValueCall, ReadErrorKind> {
+    fn asked(
+        &mut self,
+        verb: Verb,
+        key: Option<Node>,
+        value: Option<Node>,
+    ) -> Result<KeyValueCall, ReadErrorKind> {
         let tape = self.context.tape;
         #[expect(clippy::wildcard_enum_match_arm, reason = "a store has few of all functions")]
         Ok(match verb {
@@ -147,7 +216,9 @@ impl Reader<'_, '_> {
                 let (expected, new) = match [(); 4].map(|()| parts.next()) {
                     [expected, new @ Some(_), None, _] => (expected, new),
                     // A flat cas has its key first.
-                    [_, expected, new @ Some(_), None] if self.context.file.has_events => {
+                    [first, expected, new @ Some(_), None]
+                        if key.is_some() && are_equal(tape, first, key) =>
+                    {
                         (expected, new)
                     }
                     _ => {
@@ -163,7 +234,8 @@ impl Reader<'_, '_> {
 
     fn request(&mut self, call: &Call, request: Request) -> Converted {
         let key = self.context.names.key(request.key);
-        let input = KeyValueInput { key, call: self.asked(request.verb, request.value)? };
+        let input =
+            KeyValueInput { key, call: self.asked(request.verb, request.key, request.value)? };
         Ok(match (request.verb == Verb::Read, request.found) {
             _ if call.outcome == Outcome::Failed => None,
             (true, None) => None,
@@ -183,8 +255,11 @@ impl Reader<'_, '_> {
         if needs_value && call.input.is_none() {
             return Err(missing_value());
         }
+        if call.verb == Verb::Read && call.is_ok() && self.context.options.model.is_none() {
+            refuse_query(self.context.tape, call)?;
+        }
         let key = self.context.names.key(call.key);
-        let input = KeyValueInput { key, call: self.asked(call.verb, call.input)? };
+        let input = KeyValueInput { key, call: self.asked(call.verb, call.key, call.input)? };
         let output = match call.outcome {
             Outcome::Ok => self.output(call, input.call)?,
             Outcome::Failed => self.fail(call, input),

@@ -35,7 +35,7 @@ pub(crate) fn read(context: &mut Context<'_>, stop: Stop<'_>) -> Result<Content,
             Ending::Failed => Outcome::Aborted,
             Ending::Unknown | Ending::Open(_) => Outcome::Unknown,
         };
-        let accesses = accesses(context, value(tape, call), &lists).map_err(fail)?;
+        let accesses = accesses(context, call, &lists).map_err(fail)?;
         let is_read = |it: &(u64, Access)| matches!(it.1, Access::Read(_) | Access::List(_));
         let lacks_results = call.is_ok() && tape.is_nil(call.output);
         if file.has_events && lacks_results && accesses.iter().any(is_read) {
@@ -167,10 +167,11 @@ fn lists(context: &mut Context<'_>) -> Lists {
 
 fn accesses(
     context: &mut Context<'_>,
-    value: Option<Node>,
+    call: &Call,
     lists: &Lists,
 ) -> Result<Vec<(u64, Access)>, ReadErrorKind> {
-    let (tape, names) = (context.tape, &mut context.names);
+    let tape = context.tape;
+    let value = value(tape, call);
     let Some(list) = value.and_then(|value| tape.list(value)) else {
         let found = value.map_or_else(|| "nothing".to_owned(), |value| short(tape, value));
         let remedy = "A transaction is a list such as [[:r key value], [:w key value]].";
@@ -184,9 +185,14 @@ fn accesses(
         };
         let [name, key, value] = access(tape, node);
         let (name, key) = tape.scalar(name).zip(key).ok_or_else(wrong)?;
-        let key = names.key(Some(key));
+        let key = context.names.key(Some(key));
+        // Elle's `:r` finds no value if it has nil. The `:read` of Knossos may not know the value.
+        let is_open = context.file.has_events && tape.is_nil(value) && tape.is_any(name, &["read"]);
+        if is_open && !tape.is_nil(call.result().flatten()) && !context.is_nil_absent(call) {
+            continue;
+        }
         let value = value.filter(|it| !matches!(tape.value(*it), Value::Nil | Value::Missing));
-        let mut number = |value: Node| u64::from(names.value(value).0);
+        let mut number = |value: Node| u64::from(context.names.value(value).0);
         let access = if tape.is_any(name, &READS) {
             match (lists.get(&key) == Some(&true), value.map(|value| tape.list(value))) {
                 (true, None) => Access::List(Vec::new()),
