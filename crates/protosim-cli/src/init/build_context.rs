@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use ignore::gitignore::GitignoreBuilder;
 use protosim_containers::compose::Project;
 use protosim_harness::cli::print_diagnostic;
 
@@ -21,7 +22,7 @@ pub(super) fn warn(draft: &Draft) {
     let contexts: BTreeSet<_> = builds.flat_map(|build| fs::canonicalize(build.context)).collect();
     for context in contexts {
         if let Ok(relative) = current.strip_prefix(&context)
-            && copies_results(&context)
+            && copies(&context, &relative.join("target/protosim"))
         {
             print_diagnostic(&format!(
                 "warning: add `{}` to {}, or every command will rebuild the image",
@@ -32,13 +33,48 @@ pub(super) fn warn(draft: &Draft) {
     }
 }
 
-/// A guess that covers the usual `COPY . DIRECTORY`.
-fn copies_results(context: &Path) -> bool {
+/// Whether the usual `COPY . DIRECTORY` would copy this directory of the context.
+fn copies(context: &Path, directory: &Path) -> bool {
     let read = |name| fs::read_to_string(context.join(name)).unwrap_or_default();
     let copies_all = |line: &str| {
         let mut words = line.split_whitespace().filter(|word| !word.starts_with("--"));
         matches!((words.next(), words.next()), (Some("ADD" | "COPY"), Some("." | "./")))
     };
-    let ignores_them = |line: &str| line == "*" || line.contains("target");
-    read("Dockerfile").lines().any(copies_all) && !read(".dockerignore").lines().any(ignores_them)
+    read("Dockerfile").lines().any(copies_all) && !is_ignored(&read(".dockerignore"), directory)
+}
+
+fn is_ignored(dockerignore: &str, directory: &Path) -> bool {
+    let mut builder = GitignoreBuilder::new(".");
+    for line in dockerignore.lines().filter(|line| !line.starts_with('#')).map(str::trim) {
+        let (negation, pattern) = line.split_at(usize::from(line.starts_with('!')));
+        let pattern = pattern.trim_start_matches("./").trim_matches('/');
+        // Unlike Git, Docker matches each pattern from the root. An invalid one excludes nothing.
+        if !pattern.is_empty() {
+            builder.add_line(None, &format!("{negation}/{pattern}")).ok();
+        }
+    }
+    builder
+        .build()
+        .is_ok_and(|rules| rules.matched_path_or_any_parents(directory, true).is_ignore())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_start_at_the_root_of_the_context() {
+        for (dockerignore, directory, expected) in [
+            ("target", "target/protosim", true),
+            ("  ./target/ \r\n", "target/protosim", true),
+            ("target/*", "target/protosim", true),
+            ("*\n!src", "target/protosim", true),
+            ("**/target", "tests/target/protosim", true),
+            ("target", "tests/target/protosim", false),
+            ("# target\n\ntarget.txt\nsrc/target", "target/protosim", false),
+            ("*\n!target", "target/protosim", false),
+        ] {
+            assert_eq!(is_ignored(dockerignore, directory.as_ref()), expected, "{dockerignore}");
+        }
+    }
 }
