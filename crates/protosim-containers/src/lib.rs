@@ -14,5 +14,6 @@ use protosim_diagnostic::Diagnostic;
 type Result<T> = std::result::Result<T, Diagnostic>;
 
 fn parse_json<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    serde_json::from_slice(bytes).map_err(|error| Diagnostic::new(error).within("invalid JSON"))
+    let text = protosim_files::decode(bytes).map_err(Diagnostic::new)?;
+    serde_json::from_str(&text).map_err(|error| Diagnostic::new(error).within("invalid JSON"))
 }

@@ -43,6 +43,18 @@ fn machine_sees_all_layers_with_their_owners_and_settings() {
 }
 
 #[test]
+fn emptied_file_in_the_cache_is_unpacked_again() {
+    let project = Project::new("damaged", FILE);
+    project.build_image(
+        r#"programs sh; echo 'echo intact' >files/main; layer; commit '"Cmd": ["sh", "/main"]'"#,
+    );
+    project.run_calm_with_logs().lacks("is damaged");
+    project.shell("truncate --size 0 target/cache/protosim/images/*/root/main");
+    project.run_calm_with_logs().has_in_order(&["is damaged: unpacking it again"]);
+    project.run_calm_with_logs().has_in_order(&["box intact"]);
+}
+
+#[test]
 fn layers_write_only_into_the_cache() {
     let project = Project::new("contained", FILE);
     project.build_image(

@@ -55,13 +55,13 @@ impl Archive {
 
     /// The image with this name, or the only one.
     pub(super) fn select(&self, wanted: Option<&str>) -> Result<Parts> {
-        match self.read(&Blob::Named("manifest.json".to_owned())) {
-            Ok(list) => self.select_from_docker(crate::parse_json(&list)?, wanted),
-            Err(error) => {
-                tracing::debug!(%error, "not a Docker archive: reading it as an OCI layout");
-                self.select_from_oci(wanted)
-            }
+        let list = Blob::Named("manifest.json".to_owned());
+        if let Err(error) = self.open(&list) {
+            tracing::debug!(%error, "not a Docker archive: reading it as an OCI layout");
+            return self.select_from_oci(wanted);
         }
+        let images = crate::parse_json(&self.read(&list)?);
+        self.select_from_docker(images.map_err(|error| error.within("manifest.json"))?, wanted)
     }
 
     fn select_from_oci(&self, wanted: Option<&str>) -> Result<Parts> {
@@ -76,7 +76,7 @@ impl Archive {
         }
 
         index.manifests.retain(|image| is_wanted(&name(image), wanted));
-        index.resolve(self)
+        index.resolve(self, 0)
     }
 
     fn select_from_docker(

@@ -1,7 +1,8 @@
 //! The directory with unpacked layers and images.
 //!
 //! Each entry is prepared in a scratch directory, verified, and then renamed. So an entry is
-//! complete or absent, wherever a process is interrupted.
+//! complete or absent, wherever a process is interrupted. An entry that has been damaged afterwards
+//! is unpacked again.
 //!
 //! - `layers/DIGEST` is an unpacked layer, which images share.
 //! - `images/DIGEST` has the root directory of an image, its configuration and its file attributes.
@@ -9,17 +10,18 @@
 //! - `partial` is the scratch directory.
 
 use std::fs::{self, File};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::digest::{Digest, Verifier};
-use super::layer;
 use super::manifest::{Blob, Config, Parts, Source};
 use super::root::Tree;
 use super::unpacked::Image;
+use super::{layer, limits, seal};
 use crate::{Diagnostic, Result};
 
 /// Ends the name of each entry, so that runs do not depend on which version has unpacked an image.
-const FORMAT: &str = "v3";
+const FORMAT: &str = "v4";
 
 const CONFIG: &str = "config.json";
 const ATTRIBUTES: &str = "attributes.json";
@@ -73,6 +75,14 @@ impl Cache {
     }
 
     pub(super) fn load(&self, id: &Digest) -> Result<Image> {
+        if !seal::is_intact(&self.entry("images", id)) {
+            return Err("the cache has no intact copy".into());
+        }
+        self.read(id)
+    }
+
+    /// Reads an image whose seal has been checked.
+    fn read(&self, id: &Digest) -> Result<Image> {
         let directory = self.entry("images", id);
         crate::cache::mark_used(&directory);
         let config = Config::parse(&fs::read(directory.join(CONFIG))?)?;
@@ -89,6 +99,7 @@ impl Cache {
     pub(super) fn import(&self, source: &dyn Source, parts: &Parts) -> Result<Image> {
         let id = Digest::of(&parts.config);
         let digests = Config::parse(&parts.config)?.rootfs.diff_ids;
+        limits::LAYERS.check(digests.len())?;
         if digests.len() != parts.layers.len() {
             return Err(Diagnostic::new(
                 "its manifest and its configuration have different layers",
@@ -111,12 +122,10 @@ impl Cache {
             )?;
             Ok(fs::write(directory.join(CONFIG), &parts.config)?)
         })?;
-        self.load(&id).map_err(|error| {
-            error.or_hint(format!("remove the cache {}", self.directory.display()))
-        })
+        self.read(&id)
     }
 
-    /// The directory of an entry. If it is missing, `fill` first writes its contents.
+    /// The directory of an entry. If it is missing or damaged, `fill` first writes its contents.
     fn get_or_create(
         &self,
         section: &str,
@@ -125,11 +134,21 @@ impl Cache {
     ) -> Result<PathBuf> {
         let entry = self.entry(section, digest);
         let scratch = self.scratch(section);
-        if !entry.exists() {
-            fs::create_dir(&scratch)?;
-            fill(&scratch)?;
-            fs::rename(&scratch, &entry)?;
+        if seal::is_intact(&entry) {
+            return Ok(entry);
         }
+        let is_damaged = entry.exists();
+        if is_damaged {
+            writeln!(io::stderr(), "{} is damaged: unpacking it again", entry.display()).ok();
+        }
+
+        fs::create_dir(&scratch)?;
+        fill(&scratch)?;
+        seal::write(&scratch)?;
+        if is_damaged {
+            fs::remove_dir_all(&entry)?;
+        }
+        fs::rename(&scratch, &entry)?;
         Ok(entry)
     }
 }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tar::EntryType;
 
 use super::digest::{Digest, Verifier};
+use super::limits;
 use super::unpacked::Attributes;
 use crate::{Diagnostic, Result};
 
@@ -85,8 +86,14 @@ pub(super) fn unpack(blob: &mut dyn Read, digest: &Digest, directory: &Path) -> 
 
 fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
     let mut entries = Vec::new();
+    let mut size = 0_u64;
     for member in tar::Archive::new(archive).entries()? {
         let mut member = member?;
+        size = size.saturating_add(member.size());
+        limits::LAYER_BYTES.check(size)?;
+        limits::FILES.check(entries.len() + 1)?;
+        limits::PATH_BYTES.check(member.path_bytes().len())?;
+        limits::PATH_BYTES.check(member.link_name_bytes().map_or(0, |target| target.len()))?;
         let header = member.header();
         let format = header.entry_type();
         if format == EntryType::XGlobalHeader {

@@ -11,14 +11,12 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::digest::{Digest, Verifier};
+use super::limits;
 use crate::{Diagnostic, Result};
 
 /// The only platform that can be simulated.
 pub(crate) const PLATFORM: &str =
     if cfg!(target_arch = "aarch64") { "linux/arm64" } else { "linux/amd64" };
-
-/// The largest JSON document, in bytes.
-const DOCUMENT_MAX: u64 = 16 << 20;
 
 /// Where the parts of an image come from.
 pub(super) trait Source {
@@ -27,7 +25,8 @@ pub(super) trait Source {
     /// The verified bytes of a document.
     fn read(&self, blob: &Blob) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.open(blob)?.take(DOCUMENT_MAX).read_to_end(&mut bytes)?;
+        self.open(blob)?.take(limits::DOCUMENT_BYTES.max() + 1).read_to_end(&mut bytes)?;
+        limits::DOCUMENT_BYTES.check(bytes.len())?;
         if let Blob::Data(digest) = blob {
             Verifier::new(&mut &*bytes).verify(digest)?;
         }
@@ -85,11 +84,16 @@ fn wrong_platform(found: &str) -> Diagnostic {
 
 impl Manifest {
     pub(super) fn read(source: &dyn Source, blob: &Blob) -> Result<Self> {
-        crate::parse_json(&source.read(blob)?)
+        let name = match blob {
+            Blob::Data(digest) => digest.to_string(),
+            Blob::Named(name) => name.clone(),
+        };
+        crate::parse_json(&source.read(blob)?).map_err(|error| error.within(name))
     }
 
-    /// Follows indexes to the image for [`PLATFORM`].
-    pub(super) fn resolve(self, source: &dyn Source) -> Result<Parts> {
+    /// Follows indexes to the image for [`PLATFORM`]. `depth` indexes have led to this manifest.
+    pub(super) fn resolve(self, source: &dyn Source, depth: usize) -> Result<Parts> {
+        limits::INDEX_DEPTH.check(depth)?;
         if let Some(config) = self.config {
             let layers = self.layers.into_iter().flatten().map(|layer| Blob::Data(layer.digest));
             return Ok(Parts {
@@ -102,7 +106,7 @@ impl Manifest {
         for Descriptor { digest, platform, .. } in self.manifests {
             match platform.map(|platform| platform.name()) {
                 Some(name) if name != PLATFORM => other_platforms.push(name),
-                _ => return Self::read(source, &Blob::Data(digest))?.resolve(source),
+                _ => return Self::read(source, &Blob::Data(digest))?.resolve(source, depth + 1),
             }
         }
         if other_platforms.is_empty() {

@@ -4,6 +4,7 @@
 //! `pull`. The `cache` unpacks each `layer` once, and `root` stacks the layers in a directory.
 //!
 //! `manifest` parses the JSON documents of an image, and `digest` verifies its parts.
+//! `seal` detects later damage to the cache, and `limits` bounds the size of an image.
 //! `unpacked` is the result, with the image's users and file owners.
 
 mod archive;
@@ -11,10 +12,14 @@ mod cache;
 mod digest;
 mod engine;
 mod layer;
+mod limits;
 mod manifest;
 mod pull;
 mod root;
+mod seal;
 mod store;
+#[cfg(test)]
+mod tests;
 mod unpacked;
 
 pub use self::engine::Build;

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::layer::{self, Entry, Kind};
+use super::limits;
 use super::unpacked::{Attributes, HardLinks, follow_links};
 use crate::{Diagnostic, Result};
 
@@ -96,6 +97,7 @@ impl Tree {
                 self.clear(&path);
             }
             self.nodes.insert(path, node);
+            limits::FILES.check(self.nodes.len())?;
         }
         Ok(())
     }

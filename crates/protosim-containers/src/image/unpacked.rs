@@ -98,6 +98,7 @@ impl Image {
     /// The rows of a file in the format of `/etc/passwd`.
     fn table(&self, path: &str, columns: usize) -> Vec<Vec<String>> {
         let bytes = self.locate(path).and_then(|path| fs::read(path).ok()).unwrap_or_default();
+        // Linux gives these files no encoding, and a user's full name may be in any.
         let text = String::from_utf8_lossy(&bytes);
         let rows = text.lines().map(|line| Vec::from_iter(line.split(':').map(str::to_owned)));
         rows.filter(|row| row.len() >= columns).collect()
