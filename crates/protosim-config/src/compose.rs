@@ -13,7 +13,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use protosim_cluster::config::{Endpoint, Flags, MACHINES_MAX, Secrets};
-use protosim_containers::compose::{Condition, Options, Project, Service, Variables};
+use protosim_containers::compose::{
+    Condition, Options, Project, Service, Variables, split_command,
+};
 use protosim_containers::image::{Image, Request, Store};
 use protosim_diagnostic::Diagnostic;
 
@@ -72,9 +74,7 @@ fn image_key(group: &str) -> String {
 /// A service as `docker compose run --entrypoint` changes it.
 fn with_entrypoint(service: &Service, entrypoint: Option<&Text>) -> Result<Service> {
     let Some(line) = entrypoint else { return Ok(service.clone()) };
-    let Some(words) = shlex::split(line.get_ref()) else {
-        return line.refuse("the entrypoint has an unclosed quote");
-    };
+    let words = line.locate(split_command(line.get_ref()))?;
     Ok(Service { entrypoint: Some(words), command: None, ..service.clone() })
 }
 

@@ -3,7 +3,7 @@
 //! The result is a [`Definition`], from which each replica gets its container and its programs.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use protosim_cluster::config::{Container, Health, Program};
@@ -109,21 +109,19 @@ impl Definition {
 
     /// The settings of one container. `gateway` stands for the host of the engine.
     pub(crate) fn instance(&self, name: &str, gateway: Ipv4Addr) -> Container {
-        let hosts = self.service.hosts.iter().filter_map(|(name, address)| {
-            let address = if address == "host-gateway" { gateway } else { address.parse().ok()? };
-            Some((name.clone(), address))
-        });
+        let mut hosts = Vec::new();
+        for (host, addresses) in &self.service.hosts {
+            // The only entry that is not an address is `host-gateway`.
+            let addresses =
+                addresses.iter().map(|text| text.parse().unwrap_or(IpAddr::V4(gateway)));
+            hosts.extend(addresses.map(|address| (host.clone(), address)));
+        }
         let mut hostname = self.service.hostname.clone();
         // A machine of `protosim.toml` keeps its name, even if it has an image.
         if self.settings.endpoints.is_empty() {
             hostname = Some(name.to_owned());
         }
-        Container {
-            name: name.to_owned(),
-            hostname,
-            hosts: hosts.collect(),
-            ..self.settings.clone()
-        }
+        Container { name: name.to_owned(), hostname, hosts, ..self.settings.clone() }
     }
 
     /// What all programs of a container start with, apart from their arguments and `HOSTNAME`.

@@ -117,7 +117,10 @@ impl ComposeFile<'_> {
             sysctls.extend(value.map(|value| format!("net.ipv4.tcp_keepalive_{name}={value}")));
         }
         let mut hosts = service.hosts.clone();
-        hosts.retain(|_, address| address != "host-gateway");
+        hosts.retain(|_, addresses| {
+            addresses.retain(|address| address != "host-gateway");
+            !addresses.is_empty()
+        });
 
         json!({
             "entrypoint": program.command.arguments,
@@ -267,7 +270,9 @@ impl ComposeFile<'_> {
                 let containers = self.machines.iter().flat_map(|other| &other.container);
                 let hosts = containers.flat_map(|container| &container.service.hosts);
                 aliases.extend(
-                    hosts.filter(|(_, to)| *to == "host-gateway").map(|(name, _)| name.clone()),
+                    hosts
+                        .filter(|(_, addresses)| addresses.iter().any(|to| to == "host-gateway"))
+                        .map(|(name, _)| name.clone()),
                 );
             }
             for network in networks(self.machines) {

@@ -40,6 +40,25 @@ networks: {other: }";
 }
 
 #[test]
+fn container_sees_each_extra_host_and_the_variables_of_a_windows_file() {
+    let services = "
+  app:
+    <<: *sh
+    command: ['echo mode is ${MODE:-lax}; cat /etc/hosts']
+    env_file: windows.env
+    extra_hosts: [h=10.1.1.2, h=10.1.1.1, 'v6=[fd00::1]']";
+    let project = Project::compose(services, "");
+    let text = "\u{feff}MODE=strict\r\n".encode_utf16().flat_map(u16::to_le_bytes);
+    project.write("windows.env", Vec::from_iter(text));
+    project.run_calm_with_logs().has_in_order(&[
+        "mode is strict",
+        "10.1.1.2\th\n",
+        "10.1.1.1\th\n",
+        "fd00::1\tv6\n",
+    ]);
+}
+
+#[test]
 fn restart_keeps_the_files_but_not_the_memory() {
     let services = "
   app:

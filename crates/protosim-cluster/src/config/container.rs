@@ -4,7 +4,7 @@
 //! init system) when the container counts as started, how to stop it, and when to restart it.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use protosim_containers::compose::{Port, Resolver, Restart, Service};
@@ -30,7 +30,7 @@ pub struct Container {
     /// The name that `uname` returns. The default is the container's ID.
     pub hostname: Option<String>,
     /// Further entries of `/etc/hosts`.
-    pub hosts: Vec<(String, Ipv4Addr)>,
+    pub hosts: Vec<(String, IpAddr)>,
     /// How the container looks up names.
     pub resolver: Resolver,
     /// The container's Compose networks, internal ones last. Without any, it has a fixed address.

@@ -3,7 +3,7 @@
 //! This happens before the boot, and again if a machine loses its disk. An `agent_host` is a host
 //! name under which programs reach the simulator's workload code on their own machine.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
 use protosim_containers::compose::Resolver;
 use protosim_engine::engine::NodeIndex;
@@ -39,7 +39,11 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
     if let Some(container) = &own.container {
         config.name = container.hostname_after(0);
         config.image = Some(container.image.clone());
-        config.hosts.extend(container.hosts.clone());
+        for (name, address) in &container.hosts {
+            if let IpAddr::V4(address) = address {
+                config.hosts.push((name.clone(), *address));
+            }
+        }
         config.tcp_keepalive = container.tcp_keepalive;
         config.forwards.push(EMBEDDED_DNS);
     } else {
@@ -137,8 +141,8 @@ pub(super) fn describe_network(
         None => hostname.clone(),
     };
     let extra = container.hosts.iter().map(|(name, address)| (&**name, *address));
-    let agent = own.agent_host.map(|name| (name, AGENT_ADDRESS));
-    let interfaces = addresses.iter().map(|address| (&*own_names, *address));
+    let agent = own.agent_host.map(|name| (name, AGENT_ADDRESS.into()));
+    let interfaces = addresses.iter().map(|address| (&*own_names, IpAddr::V4(*address)));
     let mut hosts = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n".to_owned();
     for (name, address) in extra.chain(agent).chain(interfaces) {
         hosts += &format!("{address}\t{name}\n");

@@ -24,7 +24,7 @@ pub(super) fn read(node: &Node, document: &Node, variables: &Variables) -> Resul
     keys::refuse(node, "entitlements isolation privileged ulimits", REMEDY)?;
     keys::allow_only(node, ACCEPTED_KEYS)?;
 
-    let context = node.read("context", url_or_path)?.unwrap_or_else(|| node.absolute("."));
+    let context = url_or_path(node.require("context")?)?;
     let mut options = Vec::new();
     if let Some(file) = node.read("dockerfile", Node::text)?.filter(|file| *file != "Dockerfile") {
         // Compose looks for the file in the context, but the engine looks in its working directory,
@@ -37,11 +37,15 @@ pub(super) fn read(node: &Node, document: &Node, variables: &Variables) -> Resul
             options.push(format!("--{}={value}", key.replace('_', "-")));
         }
     }
-    for (name, value) in node.table("args")?.iter().filter(|(_, value)| !value.is_null()) {
-        options.push(format!("--build-arg={name}={}", value.text()?));
+    for (name, value) in node.table("args")? {
+        if let Some(value) = value.string_or_variable(name, variables)? {
+            options.push(format!("--build-arg={name}={value}"));
+        }
     }
-    for (name, value) in node.table("extra_hosts")? {
-        options.push(format!("--add-host={name}:{}", value.text()?));
+    for (name, addresses) in node.table("extra_hosts")? {
+        for address in addresses.items() {
+            options.push(format!("--add-host={name}:{}", address.text()?));
+        }
     }
     for (name, value) in node.table("additional_contexts")? {
         if value.text()?.starts_with("service:") {

@@ -36,34 +36,39 @@ pub fn declared_services(project: &Path) -> Vec<DeclaredService> {
     let mut services = Vec::new();
     for file in files {
         for document in yaml::read(&project.join(&file), project).unwrap_or_default() {
-            let jobs = document.table("jobs").into_iter().flat_map(BTreeMap::values);
+            let jobs = entries(&document, "jobs").map(|(_, job)| job);
             for parent in jobs.chain([&document]) {
-                let entries = parent.table("services").into_iter().flat_map(BTreeMap::values);
-                services.extend(entries.filter_map(|entry| service(&file, entry)));
+                let entries = entries(parent, "services");
+                services.extend(entries.filter_map(|(_, entry)| service(&file, entry)));
             }
         }
     }
     services
 }
 
+/// The entries of the mapping under a key, if there is one.
+fn entries<'a>(node: &'a Node, key: &str) -> impl Iterator<Item = (&'a String, &'a Node)> {
+    node.get(key).and_then(Node::as_map).into_iter().flatten()
+}
+
 fn service(file: &Path, entry: &Node) -> Option<DeclaredService> {
     let mut environment = BTreeMap::new();
     for key in ["env", "environment"] {
-        for (name, value) in entry.table(key).into_iter().flatten() {
-            environment.extend(value.string().ok().map(|value| (name.clone(), value)));
+        for (name, value) in entries(entry, key) {
+            environment.extend(value.as_text().map(|value| (name.clone(), value.to_owned())));
         }
         for item in entry.list(key) {
-            let pair = item.text().ok().and_then(|text| text.split_once('='));
+            let pair = item.as_text().and_then(|text| text.split_once('='));
             environment.extend(pair.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
     }
     environment.retain(|_, value| !value.contains('$'));
 
     let ports = entry.list("ports").iter().filter_map(|item| {
-        let mut numbers = item.text().ok()?.trim_end_matches("/tcp").rsplit(':');
+        let mut numbers = item.as_text()?.trim_end_matches("/tcp").rsplit(':');
         Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
     });
-    let image = entry.get("image")?.string().ok()?;
+    let image = entry.get("image")?.as_text()?.to_owned();
     Some(DeclaredService { file: file.to_owned(), image, environment, ports: ports.collect() })
 }
 

@@ -1,8 +1,5 @@
 //! Lists what a service takes from outside its Compose files, because those values may be secret.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
 use super::model::MountSource;
 use super::variables::Variables;
 use super::volumes;
@@ -37,7 +34,7 @@ pub(super) fn read(
     // A name without a value takes that of the variable with this name.
     let arguments = node.get("build").map(|build| build.table("args")).transpose()?;
     for (name, item) in written.iter().chain(arguments.into_iter().flatten()) {
-        if item.is_null() || item.text().ok() == variables.get(name).map(String::as_str) {
+        if item.is_null() || item.as_text() == variables.get(name).map(String::as_str) {
             inputs.variables.extend(lookup(name, variables));
         }
     }
@@ -57,20 +54,6 @@ pub(super) fn read(
         }
     }
     Ok(inputs)
-}
-
-/// The variables whose values the interpolation of `text` has put into `expanded`.
-pub(super) fn in_text(
-    text: &str,
-    expanded: &str,
-    variables: &Variables,
-) -> Arc<[(String, String)]> {
-    let references = text.split("$$").flat_map(|part| part.split('$').skip(1));
-    let is_end = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
-    let names = references.filter_map(|rest| rest.trim_start_matches('{').split(is_end).next());
-    let is_used = |name: &&str| variables.get(*name).is_some_and(|value| expanded.contains(value));
-    let names = BTreeSet::from_iter(names).into_iter().filter(is_used);
-    names.filter_map(|name| lookup(name, variables)).collect()
 }
 
 /// The variable with this name, if it is set.

@@ -55,8 +55,8 @@ pub struct Service {
     pub resolver: Resolver,
     /// The networks that the service is in.
     pub networks: BTreeMap<String, Membership>,
-    /// Further entries of `/etc/hosts`: an address or `host-gateway`, by name.
-    pub hosts: BTreeMap<String, String>,
+    /// Further entries of `/etc/hosts`: the addresses for each name. One may be `host-gateway`.
+    pub hosts: BTreeMap<String, Vec<String>>,
     /// The sysctls `tcp_keepalive_time`, `_intvl` and `_probes`.
     pub tcp_keepalive: [Option<u32>; 3],
     /// The service's exposed and published ports.
@@ -83,6 +83,17 @@ pub struct Service {
     pub has_tty: bool,
     /// The service's keys that are accepted, but not enforced, such as limits on memory.
     pub unenforced: Vec<String>,
+}
+
+impl Service {
+    /// The memory for the parts that can be much larger than their definitions, in bytes.
+    pub(super) fn size(&self) -> usize {
+        let variables = self.environment.iter().map(|(name, value)| {
+            2 * size_of::<String>() + name.len() + value.as_ref().map_or(0, String::len)
+        });
+        let mounts = self.mounts.values().map(Mount::size);
+        variables.chain(mounts).sum::<usize>() + self.ports.len() * size_of::<Port>()
+    }
 }
 
 /// The keys of a service that affect only its own lookups.
@@ -150,6 +161,14 @@ pub struct Mount {
     pub source: MountSource,
     /// Whether the container cannot change the mounted files.
     pub is_read_only: bool,
+}
+
+impl Mount {
+    /// The memory that a copy of the mount takes, in bytes.
+    pub(super) const fn size(&self) -> usize {
+        size_of::<Self>()
+            + if let MountSource::Text(text, _) = &self.source { text.len() } else { 0 }
+    }
 }
 
 /// The kinds of mounts.

@@ -49,10 +49,10 @@ pub(super) fn ownership(item: &Node) -> Result<Ownership> {
     })
 }
 
-/// An unquoted octal number is decimal by now. A quoted one still has its leading zero.
+/// A number has been converted to decimal digits. A string is always octal.
 fn mode(node: &Node) -> Result<u32> {
     let text = node.text()?;
-    let radix = if text.starts_with('0') { 8 } else { 10 };
+    let radix = if node.is_number { 10 } else { 8 };
     u32::from_str_radix(text.trim_start_matches("0o"), radix)
         .map_err(|_| node.error("invalid mode").hint("write an octal number such as 0440"))
 }
@@ -72,7 +72,7 @@ fn bytes(text: &str) -> Option<u64> {
     let text = text.to_lowercase();
     let number = text.trim_end_matches(char::is_alphabetic);
     let unit = text[number.len()..].trim_end_matches(['i', 'b']);
-    let power = ["", "k", "m", "g", "t"].iter().position(|known| *known == unit)?;
+    let power = ["", "k", "m", "g", "t", "p"].iter().position(|known| *known == unit)?;
     let number = number.trim();
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits: u64 = [whole, fraction].concat().parse().ok()?;

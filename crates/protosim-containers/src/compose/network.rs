@@ -4,9 +4,11 @@
 //! container a machine with an address of its own choice, so fixed addresses and modes such as
 //! `host` are refused.
 
+use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
 
+use super::limits::{self, PORTS_MAX};
 use super::model::{Membership, Port, Service};
 use super::yaml::{Node, Value};
 use super::{keys, volumes};
@@ -53,21 +55,38 @@ pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Resul
         service.networks.insert(DEFAULT_NETWORK.to_owned(), Membership::default());
     }
 
-    for (name, address) in node.table("extra_hosts")? {
-        service.hosts.insert(name.clone(), address.items().first().unwrap_or(address).string()?);
+    for (name, addresses) in node.table("extra_hosts")? {
+        let addresses = addresses.items().iter().map(address).collect::<Result<_>>()?;
+        service.hosts.insert(name.clone(), addresses);
     }
     for (name, value) in keys::KEEPALIVE_SYSCTLS.into_iter().zip(&mut service.tcp_keepalive) {
         if let Some(sysctl) = node.table("sysctls")?.get(name) {
             *value = Some(sysctl.number::<NonZeroU16>()?.get().into());
         }
     }
+    let mut count = 0;
     for item in node.list("ports").iter().chain(node.list("expose")) {
         let text =
             if let Value::Text(text) = &item.value { text.clone() } else { short_form(item)? };
         let invalid = || item.error("invalid port").hint("write it as in `8080:80` or `53/udp`");
-        service.ports.extend(ports(&text).ok_or_else(invalid)?);
+        let ports = ports(&text).ok_or_else(invalid)?;
+        count += ports.len();
+        if count > PORTS_MAX {
+            return Err(item.location.locate(limits::exceeded("the number of ports", PORTS_MAX)));
+        }
+        service.ports.extend(ports);
     }
     Ok(())
+}
+
+/// Reads an address in `extra_hosts`.
+fn address(node: &Node) -> Result<String> {
+    let text = node.string()?;
+    if text != "host-gateway" && text.parse::<IpAddr>().is_err() {
+        let error = node.error("expected an IP address or `host-gateway`");
+        return Err(error.or_hint("write NAME=ADDRESS"));
+    }
+    Ok(text)
 }
 
 /// Completes the memberships of a service from the top-level `networks`.
@@ -77,7 +96,14 @@ pub(super) fn resolve(service: &mut Service, document: &Node, project: &str) -> 
         membership.is_internal = definition.map_or(Ok(false), |node| node.is_true("internal"))?;
         membership.network = match definition {
             Some(network) if let Some(name) = network.get("name") => name.string()?,
-            Some(network) if network.get("external").is_some() => key.clone(),
+            Some(network) if let Some(external) = network.get("external") => {
+                match external.as_map() {
+                    // This is the older way to write `name`.
+                    Some(_) => external.read("name", Node::string)?.unwrap_or_else(|| key.clone()),
+                    None if external.flag()? => key.clone(),
+                    None => format!("{project}_{key}"),
+                }
+            }
             Some(_) | None => format!("{project}_{key}"),
         };
     }
@@ -96,7 +122,7 @@ fn short_form(port: &Node) -> Result<String> {
 fn ports(text: &str) -> Option<Vec<Port>> {
     let (numbers, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let is_udp = protocol.eq_ignore_ascii_case("udp");
-    if !is_udp && !protocol.eq_ignore_ascii_case("tcp") {
+    if !is_udp && !protocol.is_empty() && !protocol.eq_ignore_ascii_case("tcp") {
         return None;
     }
 

@@ -7,16 +7,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use super::limits::{self, COUNT_MAX, DEPTH_MAX, MEMORY_BYTES_MAX};
+use super::loader::{self, Loader};
 use super::model::{Condition, MountSource, Service};
 use super::variables::{self, Variables};
 use super::yaml::{self, Node};
-use super::{build, keys, merge, service};
+use super::{build, env_file, keys, service};
 use crate::image::Build;
 use crate::{Diagnostic, Result};
 
 /// The default file names, in order of preference.
 const FILES: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+
+/// The default names of an override file, in order of preference.
+const OVERRIDES: [&str; 4] = [
+    "compose.override.yml",
+    "compose.override.yaml",
+    "docker-compose.override.yml",
+    "docker-compose.override.yaml",
+];
 
 const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 
@@ -25,9 +35,8 @@ const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 pub fn find_files(directory: &Path) -> Vec<String> {
     let exists = |name: &String| directory.join(name).is_file();
     let Some(main) = FILES.map(str::to_owned).into_iter().find(exists) else { return Vec::new() };
-    let overrides = FILES.map(|name| name.replace(".y", ".override.y"));
     let mut files = vec![main];
-    files.extend(overrides.into_iter().find(exists));
+    files.extend(OVERRIDES.map(str::to_owned).into_iter().find(exists));
     files
 }
 
@@ -57,7 +66,7 @@ impl Options {
     ///
     /// If a file is missing or invalid.
     pub fn variables(&self, directory: &Path) -> Result<Variables> {
-        merge::with_files(&self.environment, &self.env_files, directory)
+        env_file::with_files(&self.environment, &self.env_files, directory)
     }
 
     /// The names of all services, even of inactive ones and of those that cannot be simulated.
@@ -66,7 +75,7 @@ impl Options {
     ///
     /// If a file is missing or invalid.
     pub fn service_names(&self) -> Result<Vec<String>> {
-        let (document, _) = self.merge()?;
+        let Merged { document, .. } = self.merge()?;
         Ok(document.table("services")?.keys().cloned().collect())
     }
 
@@ -77,13 +86,13 @@ impl Options {
     ///
     /// If a file is missing or invalid.
     pub fn services_without_engine(&self) -> Result<Option<Vec<String>>> {
-        let (document, _) = self.merge()?;
+        let Merged { document, .. } = self.merge()?;
         let is_socket = |volume: &Node| {
             volume
                 .get("source")
                 .unwrap_or(volume)
-                .text()
-                .is_ok_and(|path| path.contains("docker.sock"))
+                .as_text()
+                .is_some_and(|path| path.contains("docker.sock"))
         };
         let active =
             document.table("services")?.iter().filter(|(_, node)| node.list("profiles").is_empty());
@@ -92,23 +101,38 @@ impl Options {
         Ok((!with.is_empty()).then(|| without.into_iter().map(|(name, _)| name.clone()).collect()))
     }
 
-    /// The merged files, and their variables with the name of the project.
-    fn merge(&self) -> Result<(Node, Variables)> {
+    fn merge(&self) -> Result<Merged> {
         let first = self.files.first().ok_or("expected a Compose file")?;
         let directory =
-            yaml::clean(self.directory.as_deref().unwrap_or_else(|| merge::parent(first)));
+            yaml::clean(self.directory.as_deref().unwrap_or_else(|| loader::parent(first)));
         let mut variables = self.variables(&directory)?;
         let name = project_name(&self.files, &directory, &variables)?;
         variables.insert(PROJECT_NAME.to_owned(), name);
-        let document = merge::load(&self.files, &directory, &variables, 0)?;
+        let mut loader = Loader::default();
+        let document = loader.load(&self.files, &directory, &variables)?;
         keys::allow_only(&document, keys::TOP).map_err(|error| match document.get("services") {
             Some(_) => error,
             None => {
                 error.hint("if this is the old version 1 format, move everything below `services:`")
             }
         })?;
-        Ok((document, variables))
+        for section in ["configs", "networks", "secrets", "services", "volumes"] {
+            if document.table(section)?.len() > COUNT_MAX {
+                let error = limits::exceeded(format!("the number of {section}"), COUNT_MAX);
+                return Err(document.require(section)?.location.locate(error));
+            }
+        }
+        Ok(Merged { document, variables, files: loader.files })
     }
+}
+
+/// The result of merging the Compose files.
+struct Merged {
+    document: Node,
+    /// The variables for interpolation, including the name of the project.
+    variables: Variables,
+    /// The files that the document depends on.
+    files: BTreeSet<PathBuf>,
 }
 
 /// What `docker compose up` would start.
@@ -130,7 +154,7 @@ impl Project {
     ///
     /// If a file is invalid, or needs something that is not simulated.
     pub fn load(options: &Options) -> Result<Self> {
-        let (document, variables) = options.merge()?;
+        let Merged { document, variables, mut files } = options.merge()?;
         let mut profiles = options.profiles.clone();
         if profiles.is_empty()
             && let Some(list) = variables.get("COMPOSE_PROFILES")
@@ -138,11 +162,17 @@ impl Project {
             profiles.extend(list.split(',').map(|profile| profile.trim().to_owned()));
         }
 
-        let mut files = all_files(&options.files, &document)?;
+        files.extend(service_env_files(&document)?);
         files.extend(options.env_files.iter().cloned());
         let project = Self { name: variables[PROJECT_NAME].clone(), services: Vec::new(), files };
-        let mut reader =
-            Reader { document: &document, variables, profiles, project, visited: Vec::new() };
+        let mut reader = Reader {
+            document: &document,
+            variables,
+            profiles,
+            project,
+            visited: Vec::new(),
+            size: 0,
+        };
         if let Some(names) = &options.services {
             for name in names {
                 reader.add_by_name(name)?;
@@ -186,18 +216,12 @@ impl Project {
     }
 }
 
-/// The `given` files, and those to which their merged `document` refers.
-fn all_files(given: &[PathBuf], document: &Node) -> Result<BTreeSet<PathBuf>> {
-    let mut files = BTreeSet::new();
-    document.collect_files(&mut files);
-    files.extend(given.iter().cloned());
-    for node in document.table("services")?.values().chain(document.list("include")) {
-        for item in node.list("env_file") {
-            // A mistake here is reported later, and only for an active service.
-            files.extend(item.get("path").unwrap_or(item).path().ok());
-        }
-    }
-    Ok(files)
+/// The files that any service names in its `env_file`.
+fn service_env_files(document: &Node) -> Result<BTreeSet<PathBuf>> {
+    let items = document.table("services")?.values().flat_map(|service| service.list("env_file"));
+    let paths = items.map(|item| item.get("path").unwrap_or(item));
+    // A mistake here is reported later, and only for an active service.
+    Ok(paths.filter_map(|path| Some(path.absolute(path.as_text()?))).collect())
 }
 
 /// The name from `COMPOSE_PROJECT_NAME`, from the last `name` key, or from the directory.
@@ -231,6 +255,8 @@ struct Reader<'a> {
     project: Project,
     /// A service that is reached again before it has been added to `project` is part of a cycle.
     visited: Vec<&'a str>,
+    /// The memory that the services in `project` take, in bytes.
+    size: usize,
 }
 
 impl<'a> Reader<'a> {
@@ -238,6 +264,10 @@ impl<'a> Reader<'a> {
         let own = service.strings("profiles")?;
         Ok(own.is_empty()
             || self.profiles.iter().any(|profile| profile == "*" || own.contains(profile)))
+    }
+
+    fn exists_and_is_active(&self, name: &str) -> Result<bool> {
+        self.document.table("services")?.get(name).map_or(Ok(false), |node| self.is_active(node))
     }
 
     /// The definition of an active service. An error points at `reference`, which names it.
@@ -292,6 +322,11 @@ impl<'a> Reader<'a> {
                 .error(format!("`{name}` depends on itself"))
                 .hint("remove the cycle"));
         }
+        // The visited services that have not been added form the chain that leads to this one.
+        if self.visited.len() - self.project.services.len() > DEPTH_MAX {
+            let error = limits::exceeded("this chain of dependencies", DEPTH_MAX);
+            return Err(reference.location.locate(error));
+        }
         self.visited.push(name);
 
         let node = self.find(name, reference)?;
@@ -301,6 +336,7 @@ impl<'a> Reader<'a> {
             service.build = self.build_of(&service.image)?;
         }
         super::network::resolve(&mut service, self.document, &self.project.name)?;
+        self.account_for(service.size(), node)?;
         service.dependencies = self.dependencies(node)?;
 
         // `links` and `volumes_from` imply a dependency.
@@ -315,18 +351,30 @@ impl<'a> Reader<'a> {
             let text = item.text()?;
             // Despite its documentation, Compose drops the `:ro` after a service.
             let (other, _mode) = text.split_once(':').unwrap_or((text, ""));
+            let mut size = 0;
             for (target, mount) in &mut self.add(other, item)?.mounts {
+                size += target.len() + mount.size();
                 if let MountSource::Volume { name, .. } = &mut mount.source {
                     // An anonymous volume needs a name to be shared.
                     name.get_or_insert_with(|| format!("{other}{target}").replace('/', ":"));
                 }
                 service.mounts.entry(target.clone()).or_insert_with(|| mount.clone());
             }
+            self.account_for(size, item)?;
             service.dependencies.entry(other.to_owned()).or_insert(Condition::Started);
         }
 
         let (_, service) = self.project.services.push_mut((name.to_owned(), service));
         Ok(service)
+    }
+
+    fn account_for(&mut self, size: usize, node: &Node) -> Result<()> {
+        self.size += size;
+        if self.size > MEMORY_BYTES_MAX {
+            let subject = "the size of the variables, mounts and ports of all services";
+            return Err(node.location.locate(limits::exceeded_bytes(subject, MEMORY_BYTES_MAX)));
+        }
+        Ok(())
     }
 
     /// Adds the services in `depends_on`, and returns the condition to wait for in each.
@@ -341,7 +389,7 @@ impl<'a> Reader<'a> {
                 Some(other) => return Err(node.error(format!("unknown condition `{other}`"))),
             };
             let is_required = node.read("required", Node::flag)?.unwrap_or(true);
-            if is_required || self.find(name, node).is_ok() {
+            if is_required || self.exists_and_is_active(name)? {
                 self.add(name, node)?;
                 dependencies.insert(name.clone(), condition);
             }

@@ -7,10 +7,12 @@
 
 use std::collections::BTreeMap;
 
+use super::env_file::{self, Format};
+use super::limits::{self, COUNT_MAX};
 use super::model::{Restart, Service};
-use super::variables::{self, Variables};
+use super::variables::{Variables, check_total_size};
 use super::yaml::{Node, Value};
-use super::{build, inputs, keys, network, volumes};
+use super::{build, command, inputs, keys, network, volumes};
 use crate::Result;
 use crate::image::HealthCheck;
 
@@ -82,67 +84,38 @@ fn command(node: &Node) -> Result<Vec<String>> {
     let Value::Text(text) = &node.value else {
         return node.items().iter().map(Node::string).collect();
     };
-    split(text).ok_or_else(|| node.error("this command has an unclosed quote"))
-}
-
-/// Splits a command as Compose does. Unlike a shell, it knows no comments, takes each backslash
-/// outside single quotes for an escape, and drops all from the first operator on.
-///
-/// `None` if a quote or an escape is left open.
-fn split(text: &str) -> Option<Vec<String>> {
-    let mut words = Vec::new();
-    let mut word = None::<String>;
-    let mut quote = None;
-    let mut characters = text.chars();
-    while let Some(character) = characters.next() {
-        match (quote, character) {
-            (Some(open), _) if character == open => quote = None,
-            (None | Some('"'), '\\') => word.get_or_insert_default().push(characters.next()?),
-            (None, '"' | '\'') => {
-                quote = Some(character);
-                // An empty pair of quotes is a word too.
-                word.get_or_insert_default();
-            }
-            (None, ';' | '&' | '|' | '<' | '>') => {
-                // In `2>file`, the number belongs to the operator.
-                if character == '>' && word.as_ref().is_some_and(|word| word.parse::<u8>().is_ok())
-                {
-                    word = None;
-                }
-                break;
-            }
-            (None, ' ' | '\t' | '\r' | '\n') => words.extend(word.take()),
-            _ => word.get_or_insert_default().push(character),
-        }
-    }
-    words.extend(word);
-    if quote.is_some() { None } else { Some(words) }
+    command::split(text).map_err(|error| node.location.locate(error))
 }
 
 /// The variables of `env_file`, overridden by those of `environment`.
 fn environment(node: &Node, variables: &Variables) -> Result<BTreeMap<String, Option<String>>> {
     let mut own = BTreeMap::new();
     for (name, value) in node.table("environment")? {
-        let value = if value.is_null() { None } else { Some(value.string()?) };
+        let value = value.string_or_variable(name, variables)?;
         own.insert(name.clone(), value);
     }
 
     // The files can refer to the project's variables, and to those of `environment`.
     let given = own.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
-    let outer = given.chain(variables.clone()).collect();
+    let given: Variables = given.collect();
     let mut from_files = Variables::new();
+    if let Some(excess) = node.list("env_file").get(COUNT_MAX) {
+        return Err(excess.location.locate(limits::exceeded("the number of files", COUNT_MAX)));
+    }
     for item in node.list("env_file") {
         let path = item.get("path").unwrap_or(item).path()?;
-        let format = item.read("format", Node::text)?;
         let is_required = item.read("required", Node::flag)?.unwrap_or(true);
         if !is_required && !path.exists() {
             continue;
         }
-        let result = match format {
-            Some("raw") => variables::read_raw_file(&path, &mut from_files),
-            _ => variables::read_file(&path, &outer, &mut from_files),
+        let format = match item.read("format", Node::text)? {
+            None | Some("" | ".env") => Format::Dotenv,
+            Some("raw") => Format::Raw,
+            Some(_) => return Err(item.require("format")?.error("the only format is `raw`")),
         };
-        result.map_err(|error| item.location.locate(error))?;
+        env_file::read(&path, format, &[variables, &given], &mut from_files)
+            .and_then(|()| check_total_size(from_files.values().map(String::len).sum()))
+            .map_err(|error| item.location.locate(error))?;
     }
     Ok(from_files.into_iter().map(|(name, value)| (name, Some(value))).chain(own).collect())
 }

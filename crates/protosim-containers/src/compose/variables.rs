@@ -1,60 +1,160 @@
-//! Interpolation such as `${NAME:-default}`, and the files that define variables.
+//! Interpolation such as `${NAME:-default}`.
 //!
-//! Each Compose file is interpolated before it is merged with others. `.env` supplies variables for
-//! that, and a service's `env_file`, which has the same syntax, supplies them to its container.
+//! Each Compose file is interpolated before it is merged with others, and so are the values in
+//! environment files.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
+use super::limits::{self, DEPTH_MAX, EXPANDED_BYTES_MAX, TEXT_BYTES_MAX};
 use super::yaml::{Node, Value};
 use crate::{Diagnostic, Result};
 
 /// Environment variables by name.
 pub type Variables = BTreeMap<String, String>;
 
-/// The most bytes in one value, and in all values of a file. A variable can repeat earlier ones, so
-/// a few lines could otherwise fill the memory.
-const VALUE_BYTES_MAX: usize = 1 << 20;
-const FILE_BYTES_MAX: usize = 16 << 20;
+/// Sets of variables. The first one that has a name supplies its value.
+pub(super) type Scopes<'a> = [&'a Variables];
 
-/// Replaces the variables in all values. Returns the size of the results.
-pub(super) fn interpolate(node: &mut Node, variables: &Variables) -> Result<usize> {
-    let children: Vec<_> = match &mut node.value {
-        Value::Null => Vec::new(),
-        Value::Text(text) => {
-            let expanded = expand(text, variables).map_err(|error| node.location.locate(error))?;
-            node.location.unset = first_unset(text, variables).map(Into::into);
-            node.location.inputs = super::inputs::in_text(text, &expanded, variables);
-            *text = expanded;
-            return Ok(text.len());
-        }
-        Value::List(items) => items.iter_mut().collect(),
-        Value::Map(map) => map.values_mut().collect(),
-    };
-    let mut size = 0;
-    for child in children {
-        size += interpolate(child, variables)?;
-        if size > FILE_BYTES_MAX {
-            return Err(child.location.locate(too_large()));
-        }
-    }
-    Ok(size)
+pub(super) fn look_up<'a>(scopes: &Scopes<'a>, name: &str) -> Option<&'a String> {
+    scopes.iter().find_map(|variables| variables.get(name))
 }
 
-/// The first variable in `text` that has neither a value nor a default.
-fn first_unset<'a>(text: &'a str, variables: &Variables) -> Option<&'a str> {
-    for reference in text.split("$$").flat_map(|part| part.split('$').skip(1)) {
-        let (name, rest) = split_name(reference.trim_start_matches('{'));
-        let has_default = reference.starts_with('{') && !rest.starts_with('}');
-        if !name.is_empty() && !has_default && !variables.contains_key(name) {
-            return Some(name);
-        }
-    }
-    None
+/// Replaces `$NAME`, `${...}` and `$$`. An unset variable is empty.
+///
+/// # Errors
+///
+/// If the syntax is invalid, or a required variable is not set.
+pub fn expand(text: &str, variables: &Variables) -> Result<String> {
+    Expander::new(&[variables]).value(text)
 }
 
-fn too_large() -> Diagnostic {
-    Diagnostic::new("the variables expand to too much text").hint("move large values to files")
+/// Replaces the variables in all values of a document.
+pub(super) fn interpolate(document: &mut Node, variables: &Variables) -> Result<()> {
+    Expander::new(&[variables]).tree(document)
+}
+
+/// Refuses a file whose values have reached this total `size`, if that is too much.
+pub(super) fn check_total_size(size: usize) -> Result<()> {
+    if size > EXPANDED_BYTES_MAX {
+        return Err(limits::exceeded_bytes("with its variables, the file", EXPANDED_BYTES_MAX)
+            .hint("move large values to files of their own, and mount those"));
+    }
+    Ok(())
+}
+
+/// Interpolates values with one set of variables.
+pub(super) struct Expander<'a> {
+    scopes: &'a Scopes<'a>,
+    /// The first variable in the current value that has neither a value nor a default.
+    unset: Option<String>,
+    /// The variables whose values are a part of the current value.
+    used: Variables,
+    /// The size of all values so far.
+    size: usize,
+}
+
+impl<'a> Expander<'a> {
+    pub(super) const fn new(scopes: &'a Scopes<'a>) -> Self {
+        Self { scopes, unset: None, used: Variables::new(), size: 0 }
+    }
+
+    pub(super) fn value(&mut self, text: &str) -> Result<String> {
+        let mut expanded = String::new();
+        self.append(text, &mut expanded, 0)?;
+        self.size += expanded.len();
+        check_total_size(self.size)?;
+        Ok(expanded)
+    }
+
+    fn tree(&mut self, node: &mut Node) -> Result<()> {
+        match &mut node.value {
+            Value::Null => Ok(()),
+            Value::Text(text) => {
+                *text = self.value(text).map_err(|error| node.location.locate(error))?;
+                node.location.unset = self.unset.take().map(Into::into);
+                node.location.inputs = std::mem::take(&mut self.used).into_iter().collect();
+                Ok(())
+            }
+            Value::List(items) => items.iter_mut().try_for_each(|item| self.tree(item)),
+            Value::Map(map) => map.values_mut().try_for_each(|value| self.tree(value)),
+        }
+    }
+
+    /// Appends the expansion of `text`, which is within `depth` pairs of braces.
+    fn append(&mut self, mut text: &str, expanded: &mut String, depth: usize) -> Result<()> {
+        if depth > DEPTH_MAX {
+            return Err(limits::exceeded("the nesting of `${...}`", DEPTH_MAX));
+        }
+        while let Some((before, after)) = text.split_once('$') {
+            expanded.push_str(before);
+            let (name, rest) = split_name(after);
+            text = if after.starts_with('{') {
+                let end = closing_brace(after).ok_or_else(invalid)?;
+                self.append_braced(&after[1..end], expanded, depth)?;
+                &after[end + 1..]
+            } else if name.is_empty() {
+                expanded.push('$');
+                after.strip_prefix('$').unwrap_or(after)
+            } else {
+                self.append_variable(name, expanded);
+                rest
+            };
+            if expanded.len() > TEXT_BYTES_MAX {
+                return Err(limits::exceeded_bytes(
+                    "with its variables, the value",
+                    TEXT_BYTES_MAX,
+                )
+                .hint("move it to a file, and mount that"));
+            }
+        }
+        expanded.push_str(text);
+        Ok(())
+    }
+
+    fn append_variable(&mut self, name: &str, expanded: &mut String) {
+        if let Some(value) = look_up(self.scopes, name) {
+            expanded.push_str(value);
+            self.used.insert(name.to_owned(), value.clone());
+        } else {
+            self.unset.get_or_insert_with(|| name.to_owned());
+        }
+    }
+
+    /// Appends the value of the `expression` between `${` and `}`.
+    fn append_braced(
+        &mut self,
+        expression: &str,
+        expanded: &mut String,
+        depth: usize,
+    ) -> Result<()> {
+        let (name, rest) = split_name(expression);
+        if name.is_empty() {
+            return Err(invalid());
+        }
+        if rest.is_empty() {
+            self.append_variable(name, expanded);
+            return Ok(());
+        }
+
+        // With a colon before the operator, an empty variable counts as unset.
+        let value =
+            look_up(self.scopes, name).filter(|value| !(rest.starts_with(':') && value.is_empty()));
+        let rest = rest.strip_prefix(':').unwrap_or(rest);
+        let (operator, argument) = rest.split_at_checked(1).ok_or_else(invalid)?;
+        match (operator, value) {
+            ("-" | "?", Some(_)) => self.append_variable(name, expanded),
+            ("-", None) | ("+", Some(_)) => self.append(argument, expanded, depth + 1)?,
+            ("+", None) => {}
+            ("?", None) => {
+                // The reason is not interpolated, so that an error cannot show a secret.
+                let message = format!("the variable {name} needs a value: {argument}");
+                return Err(Diagnostic::new(message.trim_end_matches([':', ' ']))
+                    .hint("export it, or add it to `.env`"));
+            }
+            _ => return Err(invalid()),
+        }
+        Ok(())
+    }
 }
 
 /// Splits off the name at the start of a string. It may be empty.
@@ -70,167 +170,26 @@ fn invalid() -> Diagnostic {
     Diagnostic::new("invalid interpolation").hint("write `$$` for a dollar sign")
 }
 
-/// The offset of the brace that closes the one at the start of `text`. Defaults can be nested.
+/// The offset of the brace that closes the one at the start of `text`, which must be on the same
+/// line. Defaults can be nested. If the braces are unbalanced, the last one of the line counts.
 fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0;
-    for (offset, character) in text.char_indices() {
-        match character {
-            '{' => depth += 1,
-            '}' if depth == 1 => return Some(offset),
-            '}' => depth -= 1,
-            _ => {}
+    let mut last = None;
+    // Compose does not count a brace that directly follows a counted `{`.
+    let mut is_counted = true;
+    for (offset, byte) in text.bytes().enumerate().take_while(|(_, byte)| *byte != b'\n') {
+        if byte == b'}' {
+            last = Some(offset);
         }
-    }
-    None
-}
-
-/// Replaces `$NAME`, `${...}` and `$$`. An unset variable is empty.
-///
-/// # Errors
-///
-/// If the syntax is invalid, or a required variable is not set.
-pub fn expand(mut text: &str, variables: &Variables) -> Result<String> {
-    let mut expanded = String::new();
-    while let Some((before, after)) = text.split_once('$') {
-        expanded += before;
-        let (name, rest) = split_name(after);
-        text = if after.starts_with('{') {
-            let end = closing_brace(after).ok_or_else(invalid)?;
-            expanded += &substitute(&after[1..end], variables)?;
-            &after[end + 1..]
-        } else if name.is_empty() {
-            expanded.push('$');
-            after.strip_prefix('$').unwrap_or(after)
-        } else {
-            expanded.extend(variables.get(name).cloned());
-            rest
-        };
-        if expanded.len() > VALUE_BYTES_MAX {
-            return Err(too_large());
-        }
-    }
-    Ok(expanded + text)
-}
-
-/// The value of what stands between `${` and `}`.
-fn substitute(expression: &str, variables: &Variables) -> Result<String> {
-    let (name, rest) = split_name(expression);
-    if name.is_empty() {
-        return Err(invalid());
-    }
-    let mut value = variables.get(name);
-    if rest.is_empty() {
-        return Ok(value.cloned().unwrap_or_default());
-    }
-
-    // With a colon before the operator, an empty variable counts as unset.
-    if rest.starts_with(':') && value.is_some_and(String::is_empty) {
-        value = None;
-    }
-    let rest = rest.strip_prefix(':').unwrap_or(rest);
-    let (operator, argument) = rest.split_at_checked(1).ok_or_else(invalid)?;
-    match (operator, value) {
-        ("-" | "?", Some(value)) => Ok(value.clone()),
-        ("-", None) | ("+", Some(_)) => expand(argument, variables),
-        ("+", None) => Ok(String::new()),
-        ("?", None) => {
-            let message = format!("the variable {name} needs a value: {argument}");
-            Err(Diagnostic::new(message.trim_end_matches([':', ' ']))
-                .hint("export it, or add it to `.env`"))
-        }
-        _ => Err(invalid()),
-    }
-}
-
-/// Adds the variables of a file such as `.env` to `own`. Its values can refer to earlier
-/// variables, and to those in `outer`, which take precedence.
-pub(super) fn read_file(path: &Path, outer: &Variables, own: &mut Variables) -> Result<()> {
-    let whole = read_text(path)?;
-    let mut known: Variables = own.clone().into_iter().chain(outer.clone()).collect();
-    let mut text = whole.trim_start();
-    let mut size = 0;
-    while !text.is_empty() {
-        let (line, mut rest) = text.split_once('\n').unwrap_or((text, ""));
-        let end = line.find(['=', ':']);
-        let name = line[..end.unwrap_or(line.len())].trim_start_matches("export ").trim();
-        if name.starts_with('#') {
-            text = rest.trim_start();
-            continue;
-        }
-
-        if let Some(end) = end {
-            let at_this_line = |error: Diagnostic| {
-                let line_number = whole[..whole.len() - text.len()].split('\n').count();
-                error.within(format!("{}:{line_number}", path.display()))
-            };
-            // A quoted value can span several lines.
-            let after_name = text[end + 1..].trim_start_matches([' ', '\t']);
-            let (value, after_value) = read_value(after_name, &known).map_err(at_this_line)?;
-            size += value.len();
-            if size > FILE_BYTES_MAX {
-                return Err(at_this_line(too_large()));
+        match byte {
+            b'{' if is_counted => {
+                depth += 1;
+                is_counted = false;
             }
-            rest = after_value;
-            known.insert(name.to_owned(), outer.get(name).unwrap_or(&value).clone());
-            own.insert(name.to_owned(), value);
-        } else if let Some(inherited) = outer.get(name) {
-            own.insert(name.to_owned(), inherited.clone());
-        }
-        text = rest.trim_start();
-    }
-    Ok(())
-}
-
-/// Adds the variables of a file without quotes and interpolation.
-pub(super) fn read_raw_file(path: &Path, own: &mut Variables) -> Result<()> {
-    for line in read_text(path)?.lines().map(str::trim_start) {
-        if !line.starts_with('#')
-            && let Some((name, value)) = line.split_once('=')
-        {
-            own.insert(name.to_owned(), value.to_owned());
+            b'}' if is_counted && depth == 1 => break,
+            b'}' if is_counted => depth -= 1,
+            _ => is_counted = true,
         }
     }
-    Ok(())
-}
-
-fn read_text(path: &Path) -> Result<String> {
-    let bytes = std::fs::read(path).map_err(|error| {
-        let name = path.file_name().unwrap_or_default().display();
-        let copies = ["example", "sample", "dist", "template"].map(|end| format!("{name}.{end}"));
-        let hint = match copies.iter().find(|copy| path.with_file_name(copy).is_file()) {
-            Some(copy) => format!("create it, as a copy of {copy}"),
-            None => "create it".to_owned(),
-        };
-        Diagnostic::new(format!("cannot read {}: {error}", path.display())).hint(hint)
-    })?;
-    Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned())
-}
-
-/// The value at the start of `text`, and what follows it.
-fn read_value<'a>(text: &'a str, variables: &Variables) -> Result<(String, &'a str)> {
-    let mut characters = text.chars();
-    let Some(quote @ ('"' | '\'')) = characters.next() else {
-        let (line, rest) = text.split_once('\n').unwrap_or((text, ""));
-        let value = line.split_once(" #").map_or(line, |(value, _)| value);
-        return Ok((expand(value.trim_end(), variables)?, rest));
-    };
-
-    let mut value = String::new();
-    loop {
-        let mut next = || characters.next().ok_or_else(|| Diagnostic::new("a quote is not closed"));
-        match next()? {
-            '"' if quote == '"' => return Ok((expand(&value, variables)?, characters.as_str())),
-            '\'' if quote == '\'' => return Ok((value, characters.as_str())),
-            '\\' => match (quote, next()?) {
-                ('"', 'n') => value.push('\n'),
-                ('"', 'r') => value.push('\r'),
-                ('"', 't') => value.push('\t'),
-                // `expand` turns this into one literal dollar sign.
-                ('"', '$') => value.push_str("$$"),
-                ('"', character @ ('"' | '\\')) | ('\'', character @ '\'') => value.push(character),
-                (_, character) => value.extend(['\\', character]),
-            },
-            character => value.push(character),
-        }
-    }
+    last
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use super::limits::{self, COUNT_MAX, EXPANDED_BYTES_MAX};
 use super::model::{Mount, MountSource, Ownership, Tmpfs};
 use super::variables::Variables;
 use super::yaml::{Node, Value, clean};
@@ -21,6 +22,11 @@ pub(super) fn read(
     document: &Node,
     variables: &Variables,
 ) -> Result<BTreeMap<String, Mount>> {
+    let items = ["volumes", "tmpfs", "secrets", "configs"].map(|key| service.list(key));
+    if let Some(excess) = items.into_iter().flatten().nth(COUNT_MAX) {
+        return Err(excess.location.locate(limits::exceeded("the number of mounts", COUNT_MAX)));
+    }
+
     let mut mounts = BTreeMap::new();
     let mut add = |directory: &str, target: &str, mount| {
         mounts.insert(clean(&Path::new(directory).join(target)).display().to_string(), mount);
@@ -42,6 +48,7 @@ pub(super) fn read(
         let (target, mount) = mount_options::short_tmpfs(item)?;
         add("/", target, mount);
     }
+    let mut size = 0;
     for (section, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
         for item in service.list(section) {
             let name = item.get("source").unwrap_or(item).text()?;
@@ -49,7 +56,14 @@ pub(super) fn read(
             let source =
                 contents(definition(document, section, name, item)?, ownership, variables)?;
             let target = item.read("target", Node::text)?.unwrap_or(name);
-            add(directory, target, Mount { source, is_read_only: true });
+            let mount = Mount { source, is_read_only: true };
+            size += mount.size();
+            if size > EXPANDED_BYTES_MAX {
+                let error =
+                    limits::exceeded_bytes("the content of these files", EXPANDED_BYTES_MAX);
+                return Err(item.location.locate(error.hint("give large ones a `file`")));
+            }
+            add(directory, target, mount);
         }
     }
     Ok(mounts)
@@ -86,7 +100,8 @@ fn short_syntax<'a>(item: &'a Node, document: &Node) -> Result<(&'a str, Mount)>
         [name, target, ..] => (target, volume(item, document, name, "", !has_option("nocopy"))?),
         _ => (parts[0], MountSource::Volume { name: None, copies: true }),
     };
-    Ok((target, Mount { source, is_read_only: has_option("ro") }))
+    let access = options.split(',').rfind(|option| ["ro", "rw"].contains(option));
+    Ok((target, Mount { source, is_read_only: access == Some("ro") }))
 }
 
 /// Reads a volume that is written as a mapping. Returns the target and its mount.
@@ -97,7 +112,7 @@ fn long_syntax<'a>(item: &'a Node, document: &Node) -> Result<(&'a str, Mount)> 
     let copies = !options.is_true("nocopy")?;
     let source = match (kind.text()?, item.read("source", Node::text)?) {
         ("bind", _) => bind(item, item.require("source")?.path()?)?,
-        ("volume", None) => MountSource::Volume { name: None, copies },
+        ("volume", None | Some("")) => MountSource::Volume { name: None, copies },
         ("volume", Some(name)) => {
             let subpath = options.read("subpath", Node::text)?.unwrap_or_default();
             volume(item, document, name, subpath, copies)?

@@ -4,7 +4,7 @@
 //! points at the right line, and a relative path starts at the right directory. The other modules
 //! read the tree through the accessors of `Node`, whose errors already have a location.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::io::Read as _;
 use std::path::{Component, Path, PathBuf};
@@ -15,13 +15,10 @@ use std::{panic, thread};
 
 use libyaml_safer::{Event, EventData, Mark, Parser, ScalarStyle};
 
-use super::scalar;
+use super::limits::{self, DEPTH_MAX, MEMORY_BYTES_MAX};
+use super::variables::Variables;
+use super::{scalar, text};
 use crate::{Diagnostic, Result};
-
-/// The limits of a file, and of the copies that its anchors and aliases need.
-const DEPTH_MAX: usize = 64;
-const FILE_BYTES_MAX: u64 = 1 << 20;
-const COPIED_BYTES_MAX: usize = 16 << 20;
 
 /// Even the smallest `BTreeMap` allocates room for eleven entries.
 const MAP_BYTES: usize = 11 * size_of::<(String, Node)>();
@@ -75,6 +72,8 @@ pub(super) struct Node {
     pub(super) location: SourceLocation,
     /// The YAML tag, such as `!reset`, or an empty string.
     pub(super) tag: String,
+    /// Whether the value is written as a number, without quotes.
+    pub(super) is_number: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -99,16 +98,7 @@ struct OpenCollection {
 
 /// Parses the documents of a file. Relative paths in them start at `directory`.
 pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
-    let mut text = String::new();
-    let size = std::fs::File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text))
-        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    if size as u64 > FILE_BYTES_MAX {
-        let error = Diagnostic::new(format!("{} is larger than 1 MiB", path.display()));
-        return Err(error.hint("move large values to files"));
-    }
-    // Without a byte order mark, the parser's offsets are offsets into this string.
-    let text = text.trim_start_matches('\u{feff}').to_owned();
+    let text = text::read(path)?;
     let file = Arc::new(File { path: path.to_owned(), text, directory: directory.to_owned() });
 
     let mut open = Vec::new();
@@ -116,6 +106,14 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
     let mut items = Vec::new();
     let mut anchors = BTreeMap::<String, Node>::new();
     let mut copied_bytes = 0;
+    let mut copy = |original: &Node, location: &SourceLocation| {
+        copied_bytes += original.size();
+        if copied_bytes > MEMORY_BYTES_MAX {
+            let error = limits::exceeded_bytes("with its aliases, the file", MEMORY_BYTES_MAX);
+            return Err(location.locate(error.hint("move shared variables to an `env_file`")));
+        }
+        Ok(original.clone())
+    };
     for event in parse_events(&file)? {
         let location = SourceLocation {
             file: Arc::clone(&file),
@@ -123,23 +121,20 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
             ..SourceLocation::default()
         };
         let mut node = Node { location, ..Node::default() };
-        if open.len() > DEPTH_MAX || copied_bytes > COPIED_BYTES_MAX {
-            return Err(node.error("the file is too complex").hint("use fewer aliases and levels"));
-        }
-
         let anchor = match event.data {
             EventData::Scalar { anchor, tag, value, style, .. } => {
                 node.tag = tag.unwrap_or_default();
-                let is_string = style != ScalarStyle::Plain || node.tag.ends_with(":str");
-                node.value = if is_string { Value::Text(value) } else { scalar::unquoted(&value) };
+                scalar::resolve(&mut node, value, style == ScalarStyle::Plain)?;
                 anchor
             }
             EventData::Alias { anchor } => {
                 let Some(original) = anchors.get(&anchor) else {
                     return Err(node.error("this anchor is not defined"));
                 };
-                node = original.clone();
-                copied_bytes += node.size();
+                if open.len() + original.height() > DEPTH_MAX {
+                    return Err(node.location.locate(too_deep()));
+                }
+                node = copy(original, &node.location)?;
                 None
             }
             EventData::SequenceStart { anchor, tag, .. }
@@ -165,24 +160,29 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
             | EventData::DocumentEnd { .. } => continue,
         };
         if let Some(anchor) = anchor {
-            copied_bytes += node.size();
-            anchors.insert(anchor, node.clone());
+            anchors.insert(anchor, copy(&node, &node.location)?);
         }
         items.push(node);
     }
     Ok(items)
 }
 
+fn too_deep() -> Diagnostic {
+    limits::exceeded("the nesting of lists and mappings", DEPTH_MAX)
+}
+
 /// Runs the YAML parser over a whole file.
 fn parse_events(file: &Arc<File>) -> Result<Vec<Event>> {
-    let invalid = |mark: Option<Mark>, problem: &str| {
-        let location = SourceLocation {
+    let locate = |mark: Option<Mark>, error| {
+        SourceLocation {
             file: Arc::clone(file),
             mark: mark.unwrap_or_default(),
             ..SourceLocation::default()
-        };
-        location.locate(Diagnostic::new(problem).within("invalid YAML"))
+        }
+        .locate(error)
     };
+    let invalid =
+        |mark, problem: &str| locate(mark, Diagnostic::new(problem).within("invalid YAML"));
 
     let text = &file.text;
     let last_newline = if text.ends_with('\n') { "" } else { "\n" };
@@ -190,11 +190,24 @@ fn parse_events(file: &Arc<File>) -> Result<Vec<Event>> {
     let parse = || {
         let mut parser = Parser::new();
         parser.set_input(text.as_bytes().chain(last_newline.as_bytes()));
-        parser.try_for_each(|event| event.map(|event| events.push(event)))
+        let mut depth = 0;
+        for event in parser {
+            let event = event.map_err(|error| invalid(error.problem_mark(), error.problem()))?;
+            if let EventData::SequenceStart { .. } | EventData::MappingStart { .. } = event.data {
+                depth += 1;
+            } else if let EventData::SequenceEnd | EventData::MappingEnd = event.data {
+                depth -= 1;
+            }
+            // The parser's time for each token grows with the depth, so it must stop here.
+            if depth > DEPTH_MAX {
+                return Err(locate(Some(event.start_mark), too_deep()));
+            }
+            events.push(event);
+        }
+        Ok(())
     };
     match catch_quietly(parse) {
-        Ok(Ok(())) => Ok(events),
-        Ok(Err(error)) => Err(invalid(error.problem_mark(), error.problem())),
+        Ok(result) => result.map(|()| events),
         Err(_) => {
             Err(invalid(events.last().map(|event| event.end_mark), "cannot read what follows"))
         }
@@ -235,13 +248,36 @@ fn build_map(items: Vec<Node>) -> Result<Map> {
             return Err(key.error("this key appears twice").hint("remove one"));
         }
     }
-    inherited.extend(own);
+    for (name, node) in own {
+        match inherited.get_mut(&name) {
+            // `!reset` discards what other files say, but not what `<<` brings into this one.
+            Some(value) if node.is_reset() && !value.is_reset() => {
+                Node::OVERRIDE.clone_into(&mut value.tag);
+            }
+            Some(_) | None => drop(inherited.insert(name, node)),
+        }
+    }
     Ok(inherited)
 }
 
 impl Node {
+    pub(super) const OVERRIDE: &str = "!override";
+
+    pub(super) fn is_reset(&self) -> bool {
+        self.tag == "!reset"
+    }
+
+    /// The number of nested collections in this tree.
+    fn height(&self) -> usize {
+        match &self.value {
+            Value::Null | Value::Text(_) => 0,
+            Value::List(items) => 1 + items.iter().map(Self::height).max().unwrap_or(0),
+            Value::Map(map) => 1 + map.values().map(Self::height).max().unwrap_or(0),
+        }
+    }
+
     /// The memory that a copy of this tree takes, in bytes.
-    fn size(&self) -> usize {
+    pub(super) fn size(&self) -> usize {
         let contents = match &self.value {
             Value::Null => 0,
             Value::Text(text) => text.len(),
@@ -255,7 +291,11 @@ impl Node {
 
     /// Another value at the same location.
     pub(super) fn with_value(&self, value: Value) -> Self {
-        Self { value, location: self.location.clone(), tag: self.tag.clone() }
+        Self { value, location: self.location.clone(), ..Self::default() }
+    }
+
+    pub(super) fn with_text(&self, text: &str) -> Self {
+        self.with_value(Value::Text(text.to_owned()))
     }
 
     pub(super) fn error(&self, message: impl Display) -> Diagnostic {
@@ -268,7 +308,27 @@ impl Node {
 
     /// The value of a key, unless it is null.
     pub(super) fn get(&self, key: &str) -> Option<&Self> {
-        self.map().ok()?.get(key).filter(|node| !node.is_null())
+        self.as_map()?.get(key).filter(|node| !node.is_null())
+    }
+
+    pub(super) fn get_mut(&mut self, key: &str) -> Option<&mut Self> {
+        if let Value::Map(map) = &mut self.value { map.get_mut(key) } else { None }
+    }
+
+    /// The entries of a mapping. Any other value has none.
+    pub(super) fn entries_mut(&mut self) -> impl Iterator<Item = (&String, &mut Self)> {
+        let map = if let Value::Map(map) = &mut self.value { Some(map) } else { None };
+        map.into_iter().flatten()
+    }
+
+    /// Like [`Self::map`], but without the cost of an error, which has a copy of the file.
+    pub(super) const fn as_map(&self) -> Option<&Map> {
+        if let Value::Map(map) = &self.value { Some(map) } else { None }
+    }
+
+    /// Like [`Self::text`], but without the cost of an error.
+    pub(super) fn as_text(&self) -> Option<&str> {
+        if let Value::Text(text) = &self.value { Some(text) } else { None }
     }
 
     pub(super) fn require(&self, key: &str) -> Result<&Self> {
@@ -317,15 +377,20 @@ impl Node {
     }
 
     pub(super) fn text(&self) -> Result<&str> {
-        if let Value::Text(text) = &self.value {
-            Ok(text)
-        } else {
-            Err(self.error("expected a string"))
-        }
+        self.as_text().ok_or_else(|| self.error("expected a string"))
     }
 
     pub(super) fn string(&self) -> Result<String> {
         self.text().map(str::to_owned)
+    }
+
+    /// The value of the key `name`. If that is null, the variable with this name supplies it.
+    pub(super) fn string_or_variable(
+        &self,
+        name: &str,
+        variables: &Variables,
+    ) -> Result<Option<String>> {
+        if self.is_null() { Ok(variables.get(name).cloned()) } else { self.string().map(Some) }
     }
 
     pub(super) fn number<T: FromStr>(&self) -> Result<T> {
@@ -342,10 +407,13 @@ impl Node {
 
     /// A duration in nanoseconds.
     pub(super) fn duration(&self) -> Result<u64> {
-        // Go also accepts a fraction without a digit before its point, as in `.5s`.
+        // Go also accepts a point with a digit on only one side, as in `.5s`.
         let mut text = String::new();
         for character in self.text()?.chars() {
-            if character == '.' && !text.ends_with(|last: char| last.is_ascii_digit()) {
+            let lacks_whole =
+                character == '.' && !text.ends_with(|last: char| last.is_ascii_digit());
+            let lacks_fraction = text.ends_with('.') && !character.is_ascii_digit();
+            if lacks_whole || lacks_fraction {
                 text.push('0');
             }
             text.push(character);
@@ -360,25 +428,16 @@ impl Node {
         self.text().map(|path| self.absolute(path))
     }
 
-    /// Adds the files from which this tree was merged, and the `.env` that each of them may have.
-    pub(super) fn collect_files(&self, files: &mut BTreeSet<PathBuf>) {
-        let File { path, directory, .. } = &*self.location.file;
-        // A node that a merge has created has no file.
-        if path.is_absolute() && files.insert(path.clone()) {
-            files.insert(directory.join(".env"));
-        }
-        match &self.value {
-            Value::Null | Value::Text(_) => {}
-            Value::List(items) => items.iter().for_each(|item| item.collect_files(files)),
-            Value::Map(map) => map.values().for_each(|value| value.collect_files(files)),
-        }
+    /// Where the relative paths at this location start.
+    pub(super) fn directory(&self) -> &Path {
+        &self.location.file.directory
     }
 
     /// Resolves a path of the host that is written at this location.
     pub(super) fn absolute(&self, path: &str) -> PathBuf {
         match path.strip_prefix('~').zip(std::env::home_dir()) {
             Some((rest, home)) => clean(&home.join(rest.trim_start_matches('/'))),
-            None => clean(&self.location.file.directory.join(path)),
+            None => clean(&self.directory().join(path)),
         }
     }
 }
