@@ -52,11 +52,40 @@ fn urls_with_one_port_share_a_server() {
 
 #[test_kind::needs(redis)]
 fn file_names_its_services_in_the_same_way() {
-    let config = "services = ['redis']
-
-[workload.suite]
-command = 'sh check.sh'";
-    let project = Project::new("project", config);
+    let project = with_service("redis");
     project.write("check.sh", "test \"$(redis-cli -u \"$REDIS_URL\" ping)\" = PONG");
+    project.run_calm_with_logs().exits(exit::OK);
+}
+
+/// A project whose suite is the script `check.sh`, beside this service.
+fn with_service(service: &str) -> Project {
+    let config = format!("services = ['{service}']\nworkload.suite.command = 'sh check.sh'");
+    Project::new("project", &config)
+}
+
+#[test_kind::needs(postgres)]
+fn postgres_has_the_locale_of_the_official_image() {
+    let project = with_service("postgres://me%40corp@[::1]/my%20%22app%22");
+    // The position of `_z` tells glibc's en_US.utf8 from ICU's default.
+    project.write(
+        "check.sh",
+        r#"set -ex
+        check() { test "$(psql -Atc "SELECT $1" "$DATABASE_URL")" = "$2"; }
+        check "string_agg(name, ' ' ORDER BY name) FROM unnest('{_z,Bob,ann}'::text[]) name" \
+            'ann Bob _z'
+        check "'Émile' ILIKE 'émile'" t
+        check "current_user, current_database()" 'me@corp|my "app"'"#,
+    );
+    project.run_calm_with_logs().exits(exit::OK);
+}
+
+#[test_kind::needs(mariadb)]
+fn mariadb_knows_time_zones_like_the_official_image() {
+    let project = with_service("mariadb");
+    project.write(
+        "check.sh",
+        r#"query="SELECT HOUR(CONVERT_TZ('2020-01-01', 'UTC', 'Asia/Tokyo'))"
+        test "$(mariadb --no-defaults -Ne "$query" test)" = 9"#,
+    );
     project.run_calm_with_logs().exits(exit::OK);
 }

@@ -10,6 +10,7 @@ use super::KnownService;
 use super::table::{self, Product};
 use crate::file::{Group, Manifest};
 use crate::lookup::Lookup;
+use crate::placeholders::escape;
 use crate::value::{Result, Spanned, Text};
 
 /// The file of a server with the statements that create its databases and users.
@@ -82,7 +83,7 @@ impl Manifest {
         }
         // The file's own variables take precedence, and so do those of an earlier service.
         for (variable, value) in service.variables(&name) {
-            self.environment.entry(text(variable)).or_insert_with(|| text(value));
+            self.environment.entry(text(variable)).or_insert_with(|| text(escape(&value)));
         }
         let name = text(name);
         self.machines.insert(name.clone(), group);
@@ -130,7 +131,11 @@ impl Manifest {
 
 /// The machine on which `product` provides the `service`.
 pub(super) fn group(service: &KnownService, product: &Product) -> Group {
-    let keys = service.fill(&product.machine);
-    let group: Group = toml::from_str(&keys).expect("a URL has only harmless characters");
+    let keys = product.machine.replace("{port}", &service.port.to_string());
+    let mut group: Group = toml::from_str(&keys).expect("a test has parsed each row");
+    for text in group.files.values_mut().chain(group.environment.values_mut()) {
+        // The builder fills in the placeholders of the machine later.
+        *text.get_mut() = escape(&service.fill(text.get_ref()));
+    }
     Group { trusted: true, published_port: Some(service.port), ..group }
 }

@@ -3,31 +3,19 @@
 //! Each is a new, empty server on a machine of its own, so a real server is never touched. The key
 //! `services` of `protosim.toml` and the option `--service` both end up here.
 //!
-//! `table` has a row for each product, and `machines` adds the servers to a parsed file.
+//! `table` has a row for each product, `urls` reads and writes URLs, and `machines` adds the servers
+//! to a parsed file.
 
 mod machines;
 mod table;
+mod urls;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use regex::Regex;
-
 use self::table::Product;
 use crate::placeholders::{Values, fill};
-
-const URL: &str = r"(?x)
-    ^ (?<scheme>[a-z]+) (?:\+\w+)? ://
-    (?: (?<user>[\w.-]*) (?::(?<password>[^@]*))? @ )?
-    (?<host>[\w.-]+) (?: :(?<port>\d+) )?
-    (?: /(?<database>[\w.-]*|/|%2[fF]) )? (?:\?(?<query>.*))? $";
-
-/// A password becomes a part of a server's configuration, where other characters need escapes.
-const PASSWORD_SYMBOLS: &str = "!*+,-.=_~";
-
-/// The query of a URL that asks for a superuser.
-const SUPERUSER: &str = "superuser";
 
 const LOCALHOST: &str = "localhost";
 
@@ -88,19 +76,25 @@ impl KnownService {
 
         let mut service = Self::with_defaults(product);
         let variables = &product.image_variables;
-        if let Some(user) = environment.get(&variables.user) {
+        // The images treat an empty variable as unset.
+        let first = |names: &[String]| {
+            names.iter().filter_map(|name| environment.get(name)).find(|value| !value.is_empty())
+        };
+        let user = first(&variables.user);
+        if let Some(user) = user {
             service.user.clone_from(user);
-            // The official image makes it one.
-            service.is_superuser = product.name == "postgres" && *user != product.user;
         }
-        let password = environment.get(&variables.password);
-        if let Some(password) = password.or_else(|| environment.get(&variables.root_password))
-            && product.needs_password
-        {
+        if product.name == "postgres" {
+            // The official image makes its user a superuser, and names the database after the user.
+            service.is_superuser = service.user != product.user;
+            service.database.clone_from(&service.user);
+        }
+        let names = if user.is_some() { &variables.password } else { &variables.root_password };
+        if let Some(password) = first(names).filter(|_| product.needs_password) {
             service.password.clone_from(password);
         }
-        if let Some(database) = environment.get(&variables.database) {
-            service.database.clone_from(database);
+        if let Some(database) = first(&variables.database) {
+            service.set_database(database);
         }
         service.port = published(product.port).unwrap_or(product.port);
         Some(service)
@@ -149,30 +143,25 @@ impl KnownService {
         all
     }
 
-    /// The complete URL. It has a password only if the server needs one.
-    #[must_use]
-    pub fn to_url(&self) -> String {
-        let url = self.url(&self.product.schemes[0]);
-        if self.is_superuser { format!("{url}?{SUPERUSER}") } else { url }
-    }
-
     fn is_local(&self) -> bool {
-        [LOCALHOST, "127.0.0.1"].contains(&self.host.as_str())
+        [LOCALHOST, "127.0.0.1", "[::1]"].contains(&self.host.as_str())
     }
 
-    fn url(&self, scheme: &str) -> String {
-        let Self { user, password, host, port, database, .. } = self;
-        let account = match (user.as_str(), password.as_str()) {
-            ("", _) => String::new(),
-            (user, "") => format!("{user}@"),
-            (user, password) => format!("{user}:{password}@"),
-        };
-        format!("{scheme}://{account}{host}:{port}/{database}")
+    fn set_database(&mut self, name: &str) {
+        // `/` is the default virtual host of AMQP.
+        if !["", "/"].contains(&name) {
+            name.clone_into(&mut self.database);
+        }
     }
 
-    /// Replaces the placeholders in a text from the table.
+    /// Replaces the placeholders in a text from the table. `{user.postgres}` and the like are quoted
+    /// for the SQL of that server.
     fn fill(&self, template: &str) -> String {
         let vhost = if self.database.is_empty() { "/" } else { &self.database };
+        let quote = |text: &str, mark: char| {
+            format!("{mark}{}{mark}", text.replace(mark, &format!("{mark}{mark}")))
+        };
+        let mysql_string = |text: &str| quote(&text.replace('\\', "\\\\"), '\'');
         let values = [
             ("user", self.user.as_str()),
             ("password", &self.password),
@@ -180,6 +169,11 @@ impl KnownService {
             ("port", &self.port.to_string()),
             ("database", &self.database),
             ("vhost", vhost),
+            ("user.postgres", &quote(&self.user, '"')),
+            ("database.postgres", &quote(&self.database, '"')),
+            ("user.mysql", &mysql_string(&self.user)),
+            ("password.mysql", &mysql_string(&self.password)),
+            ("database.mysql", &quote(&self.database, '`')),
             (
                 "privileges",
                 if self.is_superuser { "SUPERUSER" } else { "CREATEDB CREATEROLE REPLICATION" },
@@ -203,39 +197,12 @@ impl FromStr for KnownService {
         if text.starts_with("sqlite") {
             return Err("SQLite needs no server: leave it out".to_owned());
         }
-        if !text.contains("://") {
+        let Some((scheme, rest)) = text.split_once("://") else {
             return table::named(text).map(Self::with_defaults).ok_or(advice);
-        }
-
-        let parts = Regex::new(URL).expect("it is valid").captures(text).ok_or(&advice)?;
-        let product = table::named(&parts["scheme"]).ok_or(&advice)?;
-        let part =
-            |name| parts.name(name).map(|part| part.as_str()).filter(|text| !text.is_empty());
-        let mut service = Self { host: parts["host"].to_owned(), ..Self::with_defaults(product) };
-        service.is_superuser =
-            part("query").is_some_and(|query| query.split('&').any(|each| each == SUPERUSER));
-        if let Some(user) = part("user") {
-            user.clone_into(&mut service.user);
-        }
-        // Any other server checks no passwords, so reports need not repeat the user's.
-        if let Some(password) = part("password").filter(|_| product.needs_password) {
-            let is_plain =
-                |each: char| each.is_ascii_alphanumeric() || PASSWORD_SYMBOLS.contains(each);
-            if !password.chars().all(is_plain) {
-                return Err(format!(
-                    "use only letters, digits and {PASSWORD_SYMBOLS} in the password"
-                ));
-            }
-            password.clone_into(&mut service.password);
-        }
-        if let Some(port) = part("port") {
-            service.port = port.parse().map_err(|error| format!("the port is invalid: {error}"))?;
-        }
-        // These are the spellings of the default virtual host of AMQP.
-        if let Some(database) = part("database").filter(|name| !name.starts_with(['/', '%'])) {
-            database.clone_into(&mut service.database);
-        }
-        Ok(service)
+        };
+        // SQLAlchemy adds the name of its driver, as in `postgresql+psycopg`.
+        let scheme = scheme.split_once('+').map_or(scheme, |(scheme, _)| scheme);
+        Self::of_url(table::named(&scheme.to_ascii_lowercase()).ok_or(advice)?, rest)
     }
 }
 
@@ -271,6 +238,14 @@ mod tests {
             ("redis://localhost:7000", "redis://localhost:7000/0"),
             ("amqp://guest:guest@localhost/%2F", "rabbitmq"),
             ("mysql://app:s3cret@localhost", "mysql://app:s3cret@localhost:3306/test"),
+            ("postgres://me%40corp@localhost/app", "postgres://me%40corp@localhost:5432/app"),
+            ("postgres://me@corp@[::1]:5544/a%20b", "postgres://me%40corp@[::1]:5544/a%20b"),
+            ("PostgreSQL+psycopg_async://LOCALHOST/?user=a@b", "postgres"),
+            ("postgres://app:a/b#c?d@db/shop?superuser", "postgres://app@db:5432/shop?superuser"),
+            ("mysql://app:it's%20100%@db/é", "mysql://app:it%27s%20100%25@db:3306/%C3%A9"),
+            ("amqp://localhost//", "rabbitmq"),
+            ("amqp://localhost/%2Fa", "amqp://guest:guest@localhost:5672/%2Fa"),
+            ("redis://:s3cret@localhost", "redis"),
         ] {
             assert_eq!(normalized(text).unwrap(), expected);
             assert_eq!(normalized(expected).unwrap(), expected);
@@ -279,10 +254,35 @@ mod tests {
 
     #[test]
     fn other_values_are_refused_with_advice() {
-        assert!(normalized("mongodb").unwrap_err().contains("postgres, mysql, mariadb, redis"));
-        assert!(normalized("postgres://a b@localhost").unwrap_err().contains("a URL such as"));
-        assert!(normalized("mysql://localhost:99999").unwrap_err().contains("port"));
-        assert!(normalized("mysql://a:it's@localhost").unwrap_err().contains("password"));
+        for (text, advice) in [
+            ("mongodb", "postgres, mysql, mariadb, redis"),
+            ("mongodb://localhost", "a URL such as"),
+            ("mysql://localhost:99999", "invalid port"),
+            ("postgres:///app", "has no host"),
+            ("postgres://[2001:db8::1]/app", "[::1]"),
+            ("postgres://localhost/a/b", "%2F"),
+            ("postgres://app:12#34@localhost", "%23"),
+            ("postgres://app:12/34@localhost", "%2F"),
+            ("postgres://a%0Ab@localhost", "the user has a control character"),
+            ("postgres://localhost/%E9", "the database is not UTF-8"),
+        ] {
+            let error = normalized(text).unwrap_err();
+            assert!(error.contains(advice), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn names_and_passwords_stay_text_in_the_files_of_a_server() {
+        let init = |url: &str| {
+            let service: KnownService = url.parse().unwrap();
+            let files = machines::group(&service, service.product).files;
+            files.values().next().unwrap().fill(&Values::new()).unwrap()
+        };
+        let postgres = init("postgres://a%22%7Bname%7D@localhost/b'c");
+        assert!(postgres.contains(r#"ALTER DATABASE "b'c" OWNER TO "a""{name}""#), "{postgres}");
+        let mysql = init("mysql://o'x:a%5C'@localhost/b%60");
+        assert!(mysql.contains("EXISTS `b```;"), "{mysql}");
+        assert!(mysql.contains(r"'o''x'@'%' IDENTIFIED BY 'a\\''';"), "{mysql}");
     }
 
     #[test]
@@ -301,6 +301,29 @@ mod tests {
         let postgis = service("docker.io/postgis/postgis:16").unwrap();
         assert_eq!(postgis.to_string(), "postgres://app@localhost:5544/shop?superuser");
         assert_eq!(service("shop/postgres-exporter"), None);
+    }
+
+    #[test]
+    fn variables_of_a_container_mean_what_they_do_in_the_official_image() {
+        for (image, variables, url) in [
+            ("postgres", "POSTGRES_USER=app", "postgres://app@localhost:5432/app?superuser"),
+            ("postgres", "POSTGRES_USER= POSTGRES_DB=", "postgres"),
+            ("mariadb", "MYSQL_USER=app MYSQL_DATABASE=a", "mariadb://app@localhost:3306/a"),
+            ("mariadb", "MARIADB_DATABASE=a MYSQL_DATABASE=b", "mariadb://root@localhost:3306/a"),
+            (
+                "mysql",
+                "MYSQL_PASSWORD=a MYSQL_ROOT_PASSWORD=b",
+                "mysql://root:b@localhost:3306/test",
+            ),
+            ("mysql", "MYSQL_USER=app MYSQL_PASSWORD=a@b", "mysql://app:a%40b@localhost:3306/test"),
+            ("rabbitmq", "RABBITMQ_DEFAULT_PASS=a", "amqp://guest:a@localhost:5672/"),
+            ("rabbitmq", "RABBITMQ_DEFAULT_VHOST=/", "rabbitmq"),
+        ] {
+            let pairs = variables.split(' ').map(|pair| pair.split_once('=').unwrap());
+            let environment = pairs.map(|(name, value)| (name.into(), value.into())).collect();
+            let service = KnownService::of_container(image, &environment, |_| None).unwrap();
+            assert_eq!(service.to_string(), url);
+        }
     }
 
     #[test]

@@ -46,20 +46,22 @@ pub(super) struct Product {
     pub(super) variables: BTreeMap<String, String>,
     #[serde(default)]
     pub(super) image_variables: ImageVariables,
-    /// The keys of a table `[machines.NAME]`, with placeholders for the parts of the URL. If it has a
-    /// file `init`, further URLs with the same port add their lines to that file.
+    /// The keys of a table `[machines.NAME]`. `{port}` can be anywhere, and the placeholders for the
+    /// other parts of the URL can be in `files` and `environment`. If the table has a file `init`,
+    /// further URLs with the same port add their lines to that file.
     pub(super) machine: String,
 }
 
-/// The names of the variables from which the official image creates an account.
+/// The names of the variables from which the official image creates an account. In each list, the
+/// first variable that is set wins.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct ImageVariables {
-    pub(super) user: String,
-    pub(super) password: String,
+    pub(super) user: Vec<String>,
+    pub(super) password: Vec<String>,
     /// The password of the default user.
-    pub(super) root_password: String,
-    pub(super) database: String,
+    pub(super) root_password: Vec<String>,
+    pub(super) database: Vec<String>,
 }
 
 #[derive(Deserialize)]
