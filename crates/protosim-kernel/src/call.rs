@@ -241,6 +241,8 @@ impl Call<'_> {
         for buffer in &buffers.parts {
             bytes.append(&mut self.read(buffer.base, buffer.length as usize)?);
         }
+        // The bytes may stay in the queue of a pipe or a socket.
+        self.kernel.host_memory.add(bytes.len() as u64);
         Ok(bytes)
     }
 

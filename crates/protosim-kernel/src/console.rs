@@ -159,6 +159,7 @@ fn append(kernel: &mut Kernel, job: Job, stream: Stream, bytes: &[u8]) {
         let is_complete = line.pop_if(|byte| *byte == b'\n').is_some();
         if is_complete || line.len() >= LINE_MAX {
             let text = String::from_utf8_lossy(&std::mem::take(line)).into_owned();
+            kernel.host_memory.add_line(text.len());
             kernel.events.push(Event::Line { job, stream, text });
         }
     }

@@ -31,6 +31,7 @@ mod file;
 mod footprint;
 pub(crate) mod graft;
 mod host;
+mod host_bytes;
 mod image;
 pub(crate) mod inotify;
 mod journal;

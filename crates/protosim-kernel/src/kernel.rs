@@ -12,6 +12,7 @@ use crate::console::Consoles;
 use crate::descriptors::OpenFiles;
 use crate::event::Event;
 use crate::fs::FileSystem;
+use crate::host_memory::HostMemory;
 use crate::net::Network;
 use crate::process::Tasks;
 use crate::process::holds::Holds;
@@ -43,6 +44,7 @@ pub(crate) struct Kernel {
     pub(crate) wait_queues: WaitQueues,
     /// The allocator of the memory that processes can share.
     pub(crate) regions: Regions,
+    pub(crate) host_memory: HostMemory,
     /// The unsupported features that the user has already been told about.
     reported: BTreeSet<String>,
 }
@@ -64,6 +66,7 @@ impl Kernel {
             events: Vec::new(),
             wait_queues: WaitQueues::default(),
             regions: Regions::default(),
+            host_memory: HostMemory::default(),
             reported: BTreeSet::new(),
         }
     }

@@ -36,6 +36,7 @@ mod descriptors;
 mod error;
 mod event;
 mod fs;
+mod host_memory;
 mod io;
 mod kernel;
 mod machine;

@@ -99,6 +99,16 @@ pub(crate) enum SocketId {
 }
 
 impl Network {
+    /// The bytes in the queues of all pipes and sockets.
+    pub(crate) fn queued_bytes(&self) -> u64 {
+        let connections = self.tcp.sockets.iter().filter_map(|(_, it)| it.connection.as_ref());
+        let tcp = connections.map(connection::Connection::queued_bytes);
+        let udp = self.udp.iter().map(|(_, socket)| socket.queued_bytes());
+        let unix = self.unix.sockets.iter().map(|(_, socket)| socket.queued_bytes());
+        let pipes = self.pipes.iter().map(|(_, pipe)| pipe.queued_bytes());
+        tcp.chain(udp).chain(unix).chain(pipes).sum::<usize>() as u64
+    }
+
     /// Takes the channel of one of the sockets and pipes that may have changed.
     pub(crate) fn pop_dirty(&mut self) -> Option<Channel> {
         if let Some(key) = self.pipes.pop_dirty() {

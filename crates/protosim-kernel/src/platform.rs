@@ -138,6 +138,15 @@ pub enum Failure {
     /// A process has more resident memory than this number of bytes.
     #[error("it uses more memory than the limit of {} MiB", .0 >> 20)]
     MemoryLimit(u64),
+    /// The files, queues and output of the run occupy more than this number of bytes of the host's
+    /// memory. The text names the largest part.
+    #[error(
+        "the files and the output of this run need more than {} MiB of memory: {}. Write less, or \
+         raise the limit with fewer `--jobs` or with PROTOSIM_FILES_MIB",
+        .0 >> 20,
+        .1
+    )]
+    FilesLimit(u64, Box<str>),
     /// A thread has used more CPU time than this between two syscalls.
     #[error("a thread has computed for more than {0:?} without a call")]
     ComputeLimit(std::time::Duration),

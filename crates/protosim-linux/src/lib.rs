@@ -57,6 +57,7 @@
 )]
 
 mod coverage;
+mod files_limit;
 mod location;
 #[cfg(native)]
 mod native;
@@ -79,6 +80,7 @@ use std::time::Duration;
 use protosim_kernel::{Config, Machine};
 
 pub use self::coverage::{Coverage, FunctionCoverage, ProgramCoverage};
+pub use self::files_limit::{InvalidFilesLimit, files_limit};
 pub use self::location::{CodeLocation, Sharing, Site, Survey};
 pub use self::native::migration::Allocator;
 pub use self::pattern::{Pattern, PatternError};
@@ -96,6 +98,8 @@ pub struct Options {
     pub unlisted_tag: Option<&'static str>,
     /// The most resident memory of one process, in bytes.
     pub memory_limit: u64,
+    /// The most memory for the files and the output of a run, in bytes. See [`files_limit()`].
+    pub files_limit: u64,
     /// The most CPU time that a thread may use between two calls.
     pub compute_limit: Duration,
     /// Records the functions and lines that run.
@@ -133,6 +137,7 @@ impl Default for Options {
             unlisted: Vec::new(),
             unlisted_tag: None,
             memory_limit: 4 << 30,
+            files_limit: u64::MAX,
             compute_limit: Duration::from_secs(20),
             coverage: None,
             boot_cache: None,
@@ -296,6 +301,7 @@ pub trait Cancel: Debug {
 pub struct Host {
     native: native::Host,
     cancel: Option<Rc<dyn Cancel>>,
+    files_limit: u64,
 }
 
 impl Host {
@@ -314,7 +320,8 @@ impl Host {
     ///
     /// If this computer cannot run programs.
     pub fn with_view(view: Arc<HostView>) -> Result<Self, Error> {
-        native::Host::new(view).map(|native| Self { native, cancel: None })
+        let files_limit = view.options().files_limit;
+        native::Host::new(view).map(|native| Self { native, cancel: None, files_limit })
     }
 
     /// Makes the machines that this host creates from now on obey `cancel`.
@@ -335,7 +342,9 @@ impl Host {
     ///
     /// If the host has no room for another process.
     pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, Error> {
-        Ok(Machine::new(config, seed, self.native.platform(self.cancel.clone())?))
+        let mut machine = Machine::new(config, seed, self.native.platform(self.cancel.clone())?);
+        machine.limit_host_memory(self.files_limit);
+        Ok(machine)
     }
 
     /// The host's work so far. This call takes about a microsecond for each real process.

@@ -30,6 +30,7 @@ mod file;
 mod hangs;
 mod health;
 mod host_changes;
+mod host_memory;
 mod idle;
 mod images;
 mod in_process;

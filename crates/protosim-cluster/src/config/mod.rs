@@ -213,6 +213,8 @@ impl Config {
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         self.host.unlisted_tag = Some(OUTPUT_TAG);
         self.host.saves_starts = !flags.is_cold;
+        self.host.files_limit =
+            protosim_linux::files_limit(flags.jobs).map_err(|error| error.to_string())?;
         // A cached boot has the memory of its programs.
         if flags.caches_boots && self.secrets.is_empty() {
             match protosim_containers::cache::open() {

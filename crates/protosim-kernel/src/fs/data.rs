@@ -32,6 +32,10 @@ const COPY_TO_STREAM_MAX: u64 = 1 << 20;
 
 /// Changes the cache of a file, without logging the edit.
 pub(super) fn edit_cache(kernel: &mut Kernel, ino: Ino, edit: &Edit) {
+    if let Edit::Write(_, bytes) = edit {
+        // The cache and the log each get the bytes, and even a single byte may need a new page.
+        kernel.host_memory.add(2 * bytes.len() as u64 + PAGE);
+    }
     let now = kernel.file_clocks().realtime;
     let tree = &mut kernel.fs.tree;
     tree[ino].touch(now);

@@ -100,6 +100,10 @@ impl Vfs<'_> {
         if let Some(ino) = tree.regular(node)
             && let Some(path) = &tree.file(ino).host_path
         {
+            if !self.kernel.host_memory.admits(path, tree.file(ino).cache.size) {
+                // The run ends before the program can see this error.
+                return Err(Errno::ENOMEM);
+            }
             let contents = host::read(self.platform, path, 0, usize::MAX)?;
             tree.update(ino, |file| *file = File::with(&contents));
             if tree[ino].image_links.take().is_some() && tree[ino].volume != Volume::Root {

@@ -100,6 +100,7 @@ pub(crate) fn set(
     }
 
     attributes.insert(name, value);
+    call.kernel.host_memory.add(size);
     Vfs::of(call).attributes_changed(ino);
     Ok(0)
 }

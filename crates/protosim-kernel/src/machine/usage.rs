@@ -33,6 +33,23 @@ pub struct Totals {
 }
 
 impl Machine {
+    /// Makes the machine fail when files, queues and output occupy more than `bytes` of the host's
+    /// memory. Its programs never notice the limit.
+    pub const fn limit_host_memory(&mut self, bytes: u64) {
+        self.kernel.host_memory.limit = bytes;
+    }
+
+    /// The bytes that count towards the [limit](Self::limit_host_memory). They never decrease.
+    #[must_use]
+    pub const fn host_memory(&self) -> u64 {
+        self.kernel.host_memory.used()
+    }
+
+    /// Sets how many bytes of the [limit](Self::limit_host_memory) other machines have taken.
+    pub const fn set_host_memory_of_others(&mut self, bytes: u64) {
+        self.kernel.host_memory.elsewhere = bytes;
+    }
+
     /// What its programs have done so far.
     #[must_use]
     pub const fn totals(&self) -> Totals {

@@ -155,6 +155,10 @@ pub(super) struct Connection {
 }
 
 impl Connection {
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.sender.bytes.len() + self.receiver.bytes.len()
+    }
+
     /// Sends a SYN, or the answer to `syn`.
     pub(super) fn open(
         peer: SocketAddr,

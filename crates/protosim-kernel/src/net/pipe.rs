@@ -70,6 +70,10 @@ impl PipeEnd {
 }
 
 impl Pipe {
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.pages.len() * PAGE_SIZE
+    }
+
     fn new(node: Option<u64>) -> Self {
         Self {
             node,

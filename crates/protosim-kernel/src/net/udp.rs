@@ -58,6 +58,10 @@ pub(super) struct Socket {
 }
 
 impl Socket {
+    pub(super) const fn queued_bytes(&self) -> usize {
+        self.charged
+    }
+
     pub(super) fn new(common: Common) -> Self {
         let local = address::unbound(common.family);
         Self {

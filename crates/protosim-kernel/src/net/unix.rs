@@ -95,6 +95,10 @@ pub(super) struct Socket {
 }
 
 impl Socket {
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.queue.iter().map(|message| message.bytes.len()).sum()
+    }
+
     pub(super) fn new(common: Common) -> Self {
         Self {
             common,

@@ -37,10 +37,10 @@ use crate::clock::{Clocks, MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{Event, RunError};
 use crate::kernel::Kernel;
 use crate::machine::{Census, Totals};
-use crate::platform::{Activation, Platform, Registers, Trap, Turn};
+use crate::platform::{Activation, Failure, Platform, Registers, Trap, Turn};
 use crate::random::Seed;
 use crate::wait_queues::{self, Channel, Waiter};
-use crate::{fs, net, poll, syscalls as table};
+use crate::{fs, host_memory, net, poll, syscalls as table};
 
 /// The longest time that a machine runs before other machines and faults get their turn.
 const QUANTUM: Nanos = 230 * MICROSECOND;
@@ -351,6 +351,10 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
         let tid = slice.tid;
         let turns = kernel.scheduler.turns;
         step(&mut Call::idle(kernel, platform, tid));
+        if let Err(failure) = host_memory::check(kernel) {
+            fail(kernel, tid, failure);
+            break;
+        }
         wake_waiters(kernel);
         if kernel.fs.disk.has_extra_crash_points && kernel.scheduler.turns > turns {
             fs::mark_stores(kernel, platform, tid);
@@ -535,12 +539,17 @@ fn take_trap(call: &mut Call<'_>, trap: Trap, syscall: Option<Sysno>, stops_at_c
             thread.polls = thread.polls.max(POLLS_WITHOUT_BACKOFF + SPIN_HEAD_START);
             call.kernel.scheduler.throttle(thread, now);
         }
-        Trap::Failed(failure) => {
-            let program = call.process().program.clone();
-            call.kernel.events.push(Event::Failed(RunError { program, thread: call.tid, failure }));
-            call.kernel.scheduler.has_failed = true;
-        }
+        Trap::Failed(failure) => fail(call.kernel, call.tid, failure),
     }
+}
+
+/// Stops the machine for good, because the simulation of a thread cannot go on.
+fn fail(kernel: &mut Kernel, thread: Pid, failure: Failure) {
+    // The thread's last step may have been its exit.
+    let process = kernel.tasks.threads.get(&thread).map(|it| &kernel.tasks.processes[&it.pid]);
+    let program = process.map_or("a program", |process| &process.program).to_owned();
+    kernel.events.push(Event::Failed(RunError { program, thread, failure }));
+    kernel.scheduler.has_failed = true;
 }
 
 /// A turn with the clocks and the seed that the caller sees.

@@ -74,6 +74,8 @@ pub(crate) struct RunContext {
     pub(crate) off: Cell<NodeSet>,
     /// The machines with an outage. Each keeps its own entry up to date.
     pub(crate) outages: Cell<NodeSet>,
+    /// The bytes of the host's memory that the files and the output of each machine have taken.
+    pub(crate) host_memory: RefCell<Vec<u64>>,
     /// The number of spin loops that were known at the start.
     pub(crate) spin_loops: usize,
     /// The process whose crash is a violation, until the monitor takes it.
@@ -129,6 +131,7 @@ impl RunContext {
             watchlist: RefCell::default(),
             off: Cell::default(),
             outages: Cell::default(),
+            host_memory: RefCell::default(),
             core: RefCell::default(),
             spin_loops: host.spin_loop_count(),
             zone: RefCell::new(Zone::new(config)),

@@ -227,11 +227,24 @@ impl Node {
         }
     }
 
+    /// Runs one step of the kernel, within the memory that the other machines have left.
+    fn run_kernel(&mut self, node: NodeIndex) -> Vec<kernel::Event> {
+        let mut taken = self.run_context.host_memory.borrow_mut();
+        if taken.len() <= node.index() {
+            taken.resize(node.index() + 1, 0);
+        }
+        let kernel = &mut self.machine.kernel;
+        kernel.set_host_memory_of_others(taken.iter().sum::<u64>() - taken[node.index()]);
+        let events = kernel.run();
+        taken[node.index()] = kernel.host_memory();
+        events
+    }
+
     /// Runs the kernel until neither the supervisor nor an agent has more work for it.
     fn run_programs(&mut self, context: &mut Context<'_, Self>) {
         self.feed(context.node());
         loop {
-            let events = self.machine.kernel.run();
+            let events = self.run_kernel(context.node());
             self.machine.supervisor.on_disk_errors(self.machine.kernel.disk_errors());
             let mut has_work = false;
             for event in events {
