@@ -112,7 +112,7 @@ fn every_command_that_reads_a_scenario_refuses_bad_ones_in_the_same_words() {
     }
     fs::write(&path, b"{ \"format\": 1,\n \"title\": \"\xff\" }").unwrap();
     let done = run_in(directory.path(), &["run", "bad.json"]);
-    refused(&done, "bad.json:2:12", "invalid UTF-8");
+    refused(&done, "bad.json", "line 2 is not UTF-8 text");
     // The author of a scenario needs the position of the error.
 }
 

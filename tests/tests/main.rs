@@ -15,6 +15,7 @@ mod scenarios;
 mod schema;
 mod simulator;
 mod sweep;
+mod user_files;
 
 /// Cargo finds the files of tests itself, but not the modules of this one.
 #[test]

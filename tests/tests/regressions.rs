@@ -26,7 +26,7 @@ fn replay(name: &str) {
 
 #[test]
 fn each_regression_has_a_test_of_its_own() {
-    let files = regressions::files_in(&workspace().join(Vsr::REGRESSIONS)).unwrap();
+    let files = regressions::list(&workspace().join(Vsr::REGRESSIONS)).unwrap().files;
     assert!(!files.is_empty());
     let tests = include_str!(concat!(env!("OUT_DIR"), "/regressions.rs"));
     assert_eq!(tests.matches("#[test]").count(), files.len());

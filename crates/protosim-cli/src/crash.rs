@@ -13,7 +13,7 @@ use protosim_crash::{CrashArgs, Environment, REGRESSIONS, ReplayOptions, Scenari
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_harness::cli::{self, CliError, DIVERGED, Output, Subcommand, print_diagnostic};
 use protosim_harness::search::artefacts::{self, OUTPUT_TAG, SCENARIO};
-use protosim_harness::search::regressions::is_crash_scenario;
+use protosim_harness::search::regressions::Owner;
 
 /// The arguments of `replay` that apply to a failure of `protosim crash`.
 const REPLAY_ARGUMENTS: [&str; 7] = ["path", "logs", "strace", "files", "gdb", "exact", "format"];
@@ -48,7 +48,8 @@ pub(crate) fn run(mut args: CrashArgs) -> Result<ExitCode, CliError> {
 /// The scenario that a subcommand names, if `protosim crash` has saved it.
 pub(crate) fn saved_failure(matches: &ArgMatches) -> Option<PathBuf> {
     let path = matches.try_get_one::<PathBuf>("path").ok()??;
-    artefacts::resolve(Programs::NAME, path, &[SCENARIO]).filter(|file| is_crash_scenario(file))
+    let file = artefacts::resolve(Programs::NAME, path, &[SCENARIO])?;
+    (Owner::of(&file).ok()? == Owner::Crash).then_some(file)
 }
 
 pub(crate) fn replay(

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use protosim_containers::cache;
 use protosim_engine::run::Verdict;
-use protosim_harness::scenario::file::write_atomically;
 use protosim_linux::{CodeLocation, Sharing, Site, Survey};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -225,7 +224,7 @@ fn read<T: DeserializeOwned>(config: &Config, entry: Entry<'_>) -> Option<T> {
 fn write(config: &Config, entry: Entry<'_>, value: &impl Serialize) {
     let Some(path) = path(config, entry) else { return };
     let bytes = serde_json::to_vec(value).expect("it is plain data");
-    if let Err(error) = write_atomically(&path, &bytes) {
+    if let Err(error) = protosim_files::write(&path, &bytes) {
         debug!(?path, %error, "cannot write to the cache");
     }
 }

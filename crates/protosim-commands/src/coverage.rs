@@ -6,13 +6,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use clap::Args;
 use protosim_cluster::config;
 use protosim_engine::format::count;
-use protosim_harness::cli::{CliError, print_diagnostic};
+use protosim_harness::cli::{CliError, check_output, print_diagnostic};
+use protosim_harness::search::shards::RESULTS;
 use protosim_linux::{Coverage, Pattern, ProgramCoverage};
 
 const FILE: &str = "lcov.info";
@@ -38,9 +39,14 @@ pub(crate) struct Recording {
 }
 
 impl CoverageArgs {
-    /// Starts to record coverage, if the option was given.
-    pub(crate) fn start(&self) -> Result<Option<Recording>, CliError> {
+    /// Starts to record coverage, if the option was given. `out` is the value of `--out`.
+    pub(crate) fn start(&self, out: Option<&Path>) -> Result<Option<Recording>, CliError> {
         let Some(words) = &self.coverage else { return Ok(None) };
+        if let Some(out) = out {
+            // Other tools write the same format, but no results of a sweep beside it.
+            let is_own = |head: &str| head.starts_with("SF:") && out.join(RESULTS).exists();
+            check_output("--out", &out.join(FILE), "the coverage of an earlier sweep", is_own)?;
+        }
         let read = |word: &String| config::patterns(word, Path::new(".")).map_err(CliError::usage);
         let patterns = words.iter().map(read).collect::<Result<Vec<_>, _>>()?.concat();
         Ok(Some(Recording {
@@ -53,15 +59,14 @@ impl CoverageArgs {
 impl Recording {
     /// Writes the file to `directory`, and the summary to stderr. An error must not hide the verdict
     /// of the sweep, so it is only a warning.
-    pub(crate) fn finish(&self, directory: PathBuf) {
+    pub(crate) fn finish(&self, directory: &Path) {
         let programs = match self.patterns.as_deref() {
             // `since:COMMIT` may match nothing, while `report` takes an empty list for all code.
             Some([]) => Vec::new(),
             patterns => self.coverage.report(patterns.unwrap_or_default()),
         };
         let path = directory.join(FILE);
-        let written = std::fs::create_dir_all(directory)
-            .and_then(|()| std::fs::write(&path, lcov(&programs)));
+        let written = protosim_files::write(&path, lcov(&programs).as_bytes());
         let end = match written {
             Ok(()) => format!("Line coverage was written to {}.", path.display()),
             Err(error) => format!("warning: cannot write {}: {error}", path.display()),

@@ -26,7 +26,7 @@ impl ImageArgs {
         }
         let path = matches.try_get_one::<PathBuf>("path").ok()??;
         let scenario = artefacts::resolve(Programs::NAME, path, &[SHRUNK, SCENARIO])?;
-        let text = std::fs::read_to_string(scenario.with_file_name(ENVIRONMENT)).ok()?;
+        let text = protosim_files::read_text(scenario.with_file_name(ENVIRONMENT)).ok()?;
         let pairs = text.lines().filter_map(|line| line.split_once('\t'));
         Some(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }

@@ -55,12 +55,11 @@ impl Prepared {
 
         // Programs must not see the simulator's output, or one run could change the next.
         let mut outputs = vec!["target".into(), Programs::REGRESSIONS.into()];
-        let mut tap = None;
-        if let Some(capture) = options.capture.take() {
+        if let Some(capture) = &options.capture {
             outputs.extend(capture.paths().cloned());
-            tap = capture.create(options.has_moment).map_err(CliError::usage)?;
+            capture.check().map_err(CliError::usage)?;
         }
-        let recording = options.coverage.start()?;
+        let recording = options.coverage.start(options.out.as_deref())?;
 
         let recorded = options.recorded.take();
         let flags = Flags {
@@ -75,7 +74,7 @@ impl Prepared {
             caches_boots: !is_cold && (is_cross_check || subcommand != Subcommand::Hashes),
             caches_surveys: !is_cold && subcommand != Subcommand::Hashes,
             is_cross_check,
-            jobs: options.jobs.unwrap_or_else(|| Flags::default().jobs),
+            jobs: options.jobs.unwrap_or_else(|| default_jobs(subcommand)),
             run_limit: options.execution.run_limit,
         };
         crate::environment::configure_system_calls(is_cold)?;
@@ -85,7 +84,11 @@ impl Prepared {
             let checked = cluster.check_kind(*kind);
             checked.map_err(|error| CliError::usage(error.of_option("--only-faults")))?;
         }
-        if let Some(tap) = tap {
+        let machines = Vec::from_iter(cluster.config.machines.iter().map(|machine| &*machine.name));
+        if let Some(capture) = options.capture.take()
+            && let Some(tap) =
+                capture.create(options.has_moment, &machines).map_err(CliError::usage)?
+        {
             cluster.record_next_run(tap).map_err(CliError::usage)?;
         }
         if subcommand == Subcommand::Sweep {
@@ -136,7 +139,7 @@ impl Prepared {
         let exit_code = command(&system);
 
         if let Some(recording) = recording {
-            recording.finish(out.unwrap_or_else(|| artefacts::root(&system)));
+            recording.finish(&out.unwrap_or_else(|| artefacts::root(&system)));
         }
         if let Some(error) = cluster.inspection_error() {
             return Err(CliError::usage(error));
@@ -163,6 +166,12 @@ pub fn without_config_file(
     }
     let cluster = load(Flags::default()).map_err(CliError::usage)?;
     schema::execute(matches, &into_system(cluster, Vec::new()))
+}
+
+/// The runs of `replay` follow each other, so they get as much memory as those of any sweep.
+fn default_jobs(subcommand: Subcommand) -> usize {
+    let cores = Flags::default().jobs;
+    if subcommand == Subcommand::Run { cores.min(2) } else { cores }
 }
 
 /// Makes the process that checks determinism use these very images. Its own build could differ,

@@ -97,11 +97,11 @@ impl Source {
     /// Parses the file, and gives each of the parameters in `flags` one value.
     fn read(path: &Path, registry: &[Registration], flags: &Flags) -> Result<Self> {
         let fixed = &flags.parameters;
-        let unreadable = |error| {
-            Diagnostic::new(format!("cannot read {}: {error}", path.display()))
-                .hint("`protosim init` writes one")
+        let unreadable = |error: std::io::Error| {
+            let unreadable = Diagnostic::new(format!("cannot read {}: {error}", path.display()));
+            if path.exists() { unreadable } else { unreadable.hint("`protosim init` writes one") }
         };
-        let text = std::fs::read_to_string(path).map_err(unreadable)?;
+        let text = protosim_files::read_text(path).map_err(unreadable)?;
         let file = std::fs::canonicalize(path).map_err(unreadable)?;
         let directory = file.parent().unwrap_or(&file).to_owned();
         let locate = |error: Diagnostic| error.in_file(path, &text);

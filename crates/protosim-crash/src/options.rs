@@ -16,6 +16,9 @@ use crate::store::WRITES_MAX;
 
 const TIMEOUT_MAX: Span = Span::from_secs(24 * 3600);
 
+/// The largest value of `--writes`. Each write has several crash points, which stay in memory.
+const CHOSEN_WRITES_MAX: u32 = 1_000_000;
+
 /// The options of `protosim crash`.
 #[derive(Debug, Args)]
 pub struct CrashArgs {
@@ -141,6 +144,9 @@ impl Spec {
         }
         if self.writes.is_some_and(|writes| writes < 2) {
             return Err(CliError::usage("`--writes` must be at least 2"));
+        }
+        if self.writes.is_some_and(|writes| writes > CHOSEN_WRITES_MAX) {
+            return Err(CliError::usage(format!("`--writes` must be at most {CHOSEN_WRITES_MAX}")));
         }
         if !(1..=TIMEOUT_MAX.as_ns()).contains(&self.timeout) {
             return Err(CliError::usage("the timeout must be positive, and at most 24h"));

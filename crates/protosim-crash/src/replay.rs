@@ -61,9 +61,13 @@ impl Case {
 pub fn replay(
     scenario: Scenario,
     options: ReplayOptions,
-    environment: Environment,
+    mut environment: Environment,
     redact: impl Fn(&mut String),
 ) -> Result<ReplayRecord, CliError> {
+    environment.host.files_limit = protosim_linux::files_limit(1).map_err(CliError::usage)?;
+    for (option, path) in [("--logs", &options.logs), ("--strace", &options.strace)] {
+        Sink::check_log(option, path.as_deref()).map_err(CliError::usage)?;
+    }
     if let Some(directory) = &options.files {
         export::check_unused(directory)?;
     }

@@ -4,12 +4,11 @@
 //! after a fix has added a sync. If the very fault is no longer possible there, as when nothing is
 //! left unsynced, it stands for all faults of its kind at that call.
 
-use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use protosim_harness::cli::CliError;
-use protosim_harness::search::regressions::{files_in, is_crash_scenario};
+use protosim_harness::cli::{CliError, print_diagnostic};
+use protosim_harness::search::regressions::{Listing, Owner, list};
 use protosim_kernel::{CrashPoint, Landed};
 use serde::{Deserialize, Serialize};
 
@@ -98,8 +97,8 @@ impl Scenario {
     /// If it cannot be read, or is invalid.
     pub fn read(path: &Path) -> Result<Self, CliError> {
         let refuse = |reason: String| CliError::usage(format!("{}: {reason}", path.display()));
-        let bytes = fs::read(path).map_err(|error| refuse(error.to_string()))?;
-        let scenario: Self = serde_json::from_slice(&bytes).map_err(|error| {
+        let text = protosim_files::read_text(path).map_err(|error| refuse(error.to_string()))?;
+        let scenario: Self = serde_json::from_str(&text).map_err(|error| {
             refuse(error.to_string())
                 .hint("run `protosim crash` again to save the failure in this format")
         })?;
@@ -227,12 +226,22 @@ impl Regression {
 /// The scenarios in [`REGRESSIONS`] that have one of these spellings of the command.
 pub(crate) fn regressions(commands: [&[String]; 2]) -> Result<Vec<Regression>, CliError> {
     let directory = Path::new(REGRESSIONS);
-    let paths = if directory.is_dir() { files_in(directory)? } else { Vec::new() };
+    let listing = if directory.is_dir() { list(directory)? } else { Listing::default() };
+    for note in &listing.notes {
+        print_diagnostic(note);
+    }
     let mut regressions = Vec::new();
-    for path in paths.into_iter().filter(|path| is_crash_scenario(path)) {
+    for path in listing.files {
+        let owner = Owner::of(&path)?;
+        if owner != Owner::Crash {
+            print_diagnostic(&owner.note(&path));
+            continue;
+        }
         let scenario = Scenario::read(&path)?;
         if commands.contains(&&*scenario.crash.command) {
             regressions.push(Regression { path, scenario });
+        } else {
+            print_diagnostic(&format!("skipping {}: it tests another command", path.display()));
         }
     }
     Ok(regressions)

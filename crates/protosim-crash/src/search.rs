@@ -56,8 +56,13 @@ struct Search {
 /// # Errors
 ///
 /// If the test does not work even without faults.
-pub fn search(mut args: CrashArgs, environment: Environment) -> Result<CrashRecord, CliError> {
+pub fn search(mut args: CrashArgs, mut environment: Environment) -> Result<CrashRecord, CliError> {
     args.spec.check()?;
+    environment.host.files_limit =
+        protosim_linux::files_limit(args.jobs.count()).map_err(CliError::usage)?;
+    if let Some(out) = &args.out {
+        protosim_harness::cli::check_results(out, "protosim")?;
+    }
     if let Some(out) = args.out.as_ref().filter(|out| out.join(SUMMARY).exists()) {
         let error = format!("{} contains the results of another search", out.display());
         return Err(CliError::usage(error).hint("remove it, or choose a new directory"));

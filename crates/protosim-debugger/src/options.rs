@@ -7,7 +7,7 @@ use clap::Args;
 use protosim_cluster::tap::Tap;
 use protosim_diagnostic::Diagnostic;
 
-use crate::capture::{Outputs, Recording, Sink};
+use crate::capture::{Outputs, Recording, Sink, check_directory, check_pcap};
 use crate::gdb::split_target;
 use crate::inspection::{Inspection, Tool};
 
@@ -62,13 +62,31 @@ impl Capture {
         Some((machine, tool))
     }
 
+    /// Checks that no option would replace a file of the user.
+    ///
+    /// # Errors
+    ///
+    /// If a path has anything but an earlier output of its option.
+    pub fn check(&self) -> Result<(), Diagnostic> {
+        Sink::check_log("--logs", self.logs.as_deref())?;
+        Sink::check_log("--strace", self.strace.as_deref())?;
+        check_pcap(self.pcap.as_deref())
+    }
+
     /// Creates the output files, and the tap that fills them. Returns `None` if no option is set.
-    /// `has_moment` says whether the command line has `--at`.
+    /// `has_moment` says whether the command line has `--at`. `machines` are the names of all machines.
     ///
     /// # Errors
     ///
     /// If a file cannot be created.
-    pub fn create(self, has_moment: bool) -> Result<Option<Box<dyn Tap>>, Diagnostic> {
+    pub fn create(
+        self,
+        has_moment: bool,
+        machines: &[&str],
+    ) -> Result<Option<Box<dyn Tap>>, Diagnostic> {
+        if let Some(directory) = &self.files {
+            check_directory(directory, machines)?;
+        }
         let inspection = self.tool().map(|(machine, tool)| {
             Arc::new(Inspection { machine: machine.to_owned(), tool, has_moment })
         });

@@ -196,10 +196,16 @@ impl<'a> Confirmation<'a> {
         row("project", &project.name);
         row("logs", &logs.display().to_string());
         let run = |label: &str, plan: &Plan<'_>| -> Result<Observation> {
+            let path = logs.join(format!("{}.log", label.replace(' ', "-")));
+            protosim_files::check_output(
+                &path,
+                "the log of an earlier attempt",
+                crate::live::is_log,
+            )
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
             let observation = attempt::run(project, plan)?;
             let secrets = &self.config.secrets;
-            let path = logs.join(format!("{}.log", label.replace(' ', "-")));
-            fs::write(path, &*secrets.redacted(&observation.log))?;
+            protosim_files::write(&path, secrets.redacted(&observation.log).as_bytes())?;
             row(label, &secrets.redacted(&self.describe(&observation)));
             Ok(observation)
         };

@@ -126,3 +126,9 @@ impl Live {
         }
     }
 }
+
+/// Whether a text begins with the seconds and milliseconds that each line of a run's log has.
+pub(crate) fn is_log(head: &str) -> bool {
+    let time = head.trim_start().split_once("s ").and_then(|(time, _)| time.split_once('.'));
+    time.is_some_and(|(seconds, millis)| seconds.parse::<u64>().is_ok() && millis.len() == 3)
+}

@@ -116,7 +116,8 @@ impl<P: Protocol> Spec<P> {
         self.rules().regressions.get_or_init(|| {
             let system = System::new::<Simple<P>>(self.clone());
             let directory = Path::new(Simple::<P>::REGRESSIONS);
-            let read = regressions::read_all(directory, &system).unwrap_or_default();
+            let files = regressions::list(directory).unwrap_or_default().files;
+            let read = regressions::read_all(files, &system).unwrap_or_default();
             read.into_iter().map(|(_, scenario)| scenario.typed()).collect()
         })
     }

@@ -1,6 +1,5 @@
 //! The command line of `protosim test`, and the options that name its command elsewhere.
 
-use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -19,7 +18,7 @@ use protosim_harness::cli::{
     SweepArgs, parse_duration, parse_seeds, parse_slice,
 };
 use protosim_harness::search::artefacts::{self, SCENARIO, SHRUNK};
-use protosim_harness::search::regressions::tested_command;
+use protosim_harness::search::regressions::Owner;
 use protosim_workloads::suite::ServiceSource;
 
 use crate::diagnosis::CauseClass;
@@ -243,7 +242,9 @@ impl CommandArgs {
             && let Some(path) = path
             && let Some(file) = artefacts::resolve(Programs::NAME, path, &[SHRUNK, SCENARIO])
         {
-            args.line = tested_command(&file);
+            if let Ok(Owner::Command(line)) = Owner::of(&file) {
+                args.line = Some(line);
+            }
             if args.services.is_empty() {
                 args.services = recorded_services(&file).unwrap_or_default();
             }
@@ -344,7 +345,7 @@ fn parse_network_fault(word: &str) -> Result<NetworkFaultKind, &'static str> {
 
 /// The services that the scenario at `path` names. Loading the scenario reports any mistake in it.
 fn recorded_services(path: &Path) -> Option<Vec<ServiceSource>> {
-    let scenario: serde_json::Value = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
+    let scenario = protosim_harness::scenario::file::read_json(path).ok()?;
     let entries = scenario["cluster"]["services"].as_array()?;
     entries.iter().map(|entry| entry.as_str()?.parse().ok()).collect()
 }

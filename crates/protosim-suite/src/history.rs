@@ -14,7 +14,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::changes::Changes;
 use crate::queue::{Entry, Priority};
-use protosim_harness::scenario::file::write_atomically;
 use protosim_harness::search::artefacts;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -90,6 +89,6 @@ impl TestHistory {
             };
             self.records.insert(name, record);
         }
-        write_atomically(&self.path, &serde_json::to_vec_pretty(&self.records)?)
+        protosim_files::write(&self.path, &serde_json::to_vec_pretty(&self.records)?)
     }
 }

@@ -179,13 +179,11 @@ impl Save {
 
 /// Writes a backup, and makes the name of its file durable too.
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    // If the standard output is a file, `/dev/stdout` leads to that file only until it is replaced.
-    let existing = fs::canonicalize(path);
     protosim_files::write_private(path, bytes)?;
     if !path.is_file() {
         return Ok(());
     }
-    File::open(existing.or_else(|_| fs::canonicalize(path))?.with_file_name("."))?.sync_all()
+    File::open(fs::canonicalize(path)?.with_file_name("."))?.sync_all()
 }
 
 /// Begin a new cluster with old data

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use protosim_engine::engine::{Mutation, Seed, Span};
 use protosim_engine::run::Verdict;
 use protosim_engine::sut::Runner as _;
-use protosim_harness::scenario::file::write_atomically;
 use vsr_core::state_machine::StateMachine;
 
 use protosim_engine::model::{Whole, nondeterministic, sequential};
@@ -108,9 +107,10 @@ fn answers_that_contradict_the_model_fail() {
 #[test]
 fn regression_without_an_answered_request_fails() {
     let directory = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/vsr-sim/embed"));
+    std::fs::create_dir_all(&directory).unwrap();
     let path = directory.join("scenario.json");
     let outcome = |text: &str| {
-        write_atomically(&path, text.as_bytes()).unwrap();
+        std::fs::write(&path, text).unwrap();
         sweep_builder::<Sum>().model(specification).seeds(0..1).regressions(&directory).outcome()
     };
     let failed = outcome("{ \"format\": 1, \"duration\": \"10ms\" }").unwrap_err();

@@ -38,7 +38,7 @@ fn search(system: &System, corpus: &Path) -> (Vec<GuidedRun>, u64) {
     };
     let search = GuidedSearch::new(system, &plan, corpus);
     let mut runs = Vec::new();
-    search.run(&mut |run| runs.push(run));
+    search.run(corpus, &mut |run| runs.push(run));
     search.save(corpus).expect("the directory can be written");
     (runs, search.skipped())
 }

@@ -48,7 +48,8 @@ fn syntax_errors_have_a_place() {
     refuse("{\n \"format\": 1, \"title\": \"The lead is ha^", "the file ends too early");
     refuse("{ \"format\": 1, ^}", "trailing comma");
     refuse("{ \"format\": 1 }\n^}", "trailing characters");
-    assert_eq!(file::text_in(b"{\n\xff}").unwrap_err().to_string(), "2:1: invalid UTF-8");
+    refuse("{ \"format\": 1,\n ^// why\n}", "JSON has no comments");
+    refuse("^```json\n{}\n```", "Markdown code block");
 }
 
 #[test]

@@ -16,6 +16,9 @@ use protosim_engine::sut;
 /// The maximum number of keys.
 pub const KEY_COUNT_MAX: u8 = 100;
 
+/// The most requests of a workload. The history of a run keeps each of them in memory.
+const REQUESTS_MAX: u32 = 10_000_000;
+
 /// The behavior of the clients. Each client waits for a result, pauses, and sends its next request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -102,6 +105,11 @@ impl sut::Workload for Workload {
         if !(1..=KEY_COUNT_MAX).contains(&self.keys) {
             let error = format!("{} keys: a workload has 1 to {KEY_COUNT_MAX}", self.keys);
             validation.refuse(&path.field("keys"), error);
+        }
+        if self.requests > REQUESTS_MAX {
+            let error =
+                format!("{} requests: a workload has at most {REQUESTS_MAX}", self.requests);
+            validation.refuse(&path.field("requests"), error);
         }
         if self.mix.sum() == 0 {
             validation.refuse(&path.field("mix"), "all operations of the mix have weight 0");

@@ -35,7 +35,7 @@ pub(super) fn warn(draft: &Draft) {
 
 /// Whether the usual `COPY . DIRECTORY` would copy this directory of the context.
 fn copies(context: &Path, directory: &Path) -> bool {
-    let read = |name| fs::read_to_string(context.join(name)).unwrap_or_default();
+    let read = |name| super::read_or_warn(context.join(name)).unwrap_or_default();
     let copies_all = |line: &str| {
         let mut words = line.split_whitespace().filter(|word| !word.starts_with("--"));
         matches!((words.next(), words.next()), (Some("ADD" | "COPY"), Some("." | "./")))

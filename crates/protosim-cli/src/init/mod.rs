@@ -95,7 +95,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, CliError> {
 
 /// Tries a file that the user may have corrected, and leaves it as it is.
 fn check_existing(args: &InitArgs) -> Result<ExitCode, CliError> {
-    let text = std::fs::read_to_string(CONFIG_FILE)?;
+    let text = read(CONFIG_FILE.as_ref())?.unwrap_or_default();
     if !args.command.is_empty() || !text.lines().any(|line| line == SUITE_TABLE) {
         let hint = "edit it, or remove it and repeat this command to start over";
         return Err(CliError::usage(format!("{CONFIG_FILE} exists")).hint(hint));
@@ -167,6 +167,23 @@ impl Trial {
     }
 }
 
+/// The text of a file of the project, or `None` if there is no such file.
+fn read(path: &Path) -> Result<Option<String>, CliError> {
+    if !path.is_file() {
+        return Ok(None);
+    }
+    let text = protosim_files::read_text(path);
+    text.map(Some).map_err(|error| CliError::usage(format!("{}: {error}", path.display())))
+}
+
+/// As [`read`], for a file that only informs a guess. If it is not text, the user gets a warning.
+fn read_or_warn(path: impl AsRef<Path>) -> Option<String> {
+    read(path.as_ref())
+        .inspect_err(|error| print_diagnostic(&format!("warning: ignoring {error}")))
+        .ok()?
+}
+
 fn write(name: &str, contents: &str) -> Result<(), CliError> {
-    std::fs::write(name, contents).map_err(|error| CliError::usage(format!("{name}: {error}")))
+    protosim_files::write(name.as_ref(), contents.as_bytes())
+        .map_err(|error| CliError::usage(format!("{name}: {error}")))
 }

@@ -43,7 +43,7 @@ const ERRORS: [&str; 8] = [
 /// Names the first line of a test that uses Docker.
 pub(super) fn warn() {
     for file in files_below(".".as_ref(), DEPTH_MAX).iter().filter(|file| is_test_source(file)) {
-        let text = std::fs::read_to_string(file).unwrap_or_default().to_ascii_lowercase();
+        let text = protosim_files::read_text(file).unwrap_or_default().to_ascii_lowercase();
         if let Some(index) = text.lines().position(uses_docker) {
             return warn_of(&format!("{}:{}", file.display(), index + 1));
         }

@@ -5,7 +5,7 @@
 //! which is mostly waiting and cleaning up. The calm run of `init` shows whether that was enough.
 
 use std::path::{Path, PathBuf};
-use std::{fs, mem, process};
+use std::{mem, process};
 
 use protosim_config::Result;
 use protosim_config::compose::variables;
@@ -52,7 +52,6 @@ impl Command {
     /// The script that this command would run, if it is one.
     fn script(&self) -> Result<Option<String>> {
         let words: Vec<&str> = self.words.iter().map(String::as_str).collect();
-        let read = |file| fs::read_to_string(self.directory.join(file)).ok();
         Ok(match words[..] {
             ["make", ..] => self.recipe()?,
             ["npm" | "pnpm" | "yarn", "run", name] | ["npm" | "pnpm" | "yarn", name] => {
@@ -61,9 +60,15 @@ impl Command {
                 Some(Vec::from_iter(lines).join("\n"))
             }
             ["sh" | "bash", "-c", line] => Some(line.to_owned()),
-            ["sh" | "bash" | "source" | ".", file, ..] => read(file),
-            [file, ..] if file.contains('/') => read(file)
-                .filter(|text| text.lines().next().is_some_and(|line| line.contains("sh"))),
+            ["sh" | "bash" | "source" | ".", file, ..] => {
+                super::read_or_warn(self.directory.join(file))
+            }
+            // This may be an executable instead of a script.
+            [file, ..] if file.contains('/') => {
+                protosim_files::read_text(self.directory.join(file))
+                    .ok()
+                    .filter(|text| text.lines().next().is_some_and(|line| line.contains("sh")))
+            }
             _ => None,
         })
     }
@@ -137,8 +142,8 @@ pub(super) fn mentions_compose(text: &str) -> bool {
 }
 
 pub(super) fn package_script(directory: &Path, name: &str) -> Option<String> {
-    let bytes = fs::read(directory.join("package.json")).ok()?;
-    let package: serde_json::Value = serde_json::from_slice(&bytes).ok()?;
+    let text = super::read_or_warn(directory.join("package.json"))?;
+    let package: serde_json::Value = serde_json::from_str(&text).ok()?;
     package["scripts"][name].as_str().map(str::to_owned)
 }
 

@@ -4,7 +4,6 @@
 //! the host's programs, beside the known services that the project declares or has a client for.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 
 use protosim_commands::CONFIG_FILE;
@@ -53,14 +52,14 @@ pub(super) struct Worker {
 impl Worker {
     /// The worker that these `words` start, or else that of the current directory.
     pub(super) fn find(words: &[String]) -> Option<Self> {
-        let procfile = fs::read_to_string("Procfile").unwrap_or_default();
+        let procfile = super::read_or_warn("Procfile").unwrap_or_default();
         let mut worker = match words {
             [] => Self::of_procfile(&procfile).or_else(Self::of_compose)?,
             [line] => Self { command: line.clone(), ..Self::default() },
             _ => Self { command: join(words), ..Self::default() },
         };
         if worker.services.is_empty() {
-            let manifests = MANIFESTS.map(|name| fs::read_to_string(name).unwrap_or_default());
+            let manifests = MANIFESTS.map(|name| super::read_or_warn(name).unwrap_or_default());
             worker.services =
                 services_for(&format!("{}\n{}", worker.command, manifests.join("\n")));
         }
@@ -186,7 +185,7 @@ fn existing_function() -> Option<String> {
         path.extension().is_some_and(|end| ["py", "js", "cjs", "mjs"].iter().any(|own| end == *own))
     };
     let defines = |path: &&std::path::PathBuf| {
-        let text = fs::read_to_string(path).unwrap_or_default();
+        let text = super::read_or_warn(path).unwrap_or_default();
         text.lines().any(|line| beginnings.iter().any(|start| line.starts_with(start)))
     };
     let files = files_below(".".as_ref(), 0);

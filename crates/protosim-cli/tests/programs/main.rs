@@ -72,5 +72,6 @@ mod supported;
 mod targeting;
 mod templates;
 mod test_command;
+mod user_files;
 mod waiting;
 mod watching;

@@ -15,6 +15,7 @@ use protosim_engine::run::{
     Controls, Driver, Effects, Ended, Finding, FindingKind, Monitor as _, Outcome, Part,
     ProgramDetails, RequestCounts, Verdict,
 };
+use protosim_harness::search::artefacts::CORE;
 use protosim_linux::{CodeLocation, Host};
 
 use super::monitor::Monitor;
@@ -370,7 +371,7 @@ fn write_core(monitor: &Monitor, controls: &Controls) {
     if let Some(core) = &monitor.notes.core
         && let Some(directory) = &controls.directory
     {
-        let written = File::create(directory.join("core")).and_then(|file| core.write(file));
+        let written = File::create(directory.join(CORE)).and_then(|file| core.write(file));
         if let Err(error) = written {
             warn_incomplete(&error);
         }

@@ -7,15 +7,13 @@ use protosim_engine::command::argument;
 use protosim_harness::cli::{Directory, junit};
 use protosim_harness::report::color::Palette;
 use protosim_harness::report::html;
-use protosim_harness::search::artefacts::{FAILURES, REPORT, SCENARIO, SUMMARY};
+use protosim_harness::search::artefacts::{FAILURES, JUNIT, REPORT, SCENARIO, SUMMARY};
 use serde_json::json;
 
 use super::CrashRecord;
 use super::finding::{CrashFinding, Status};
 use crate::options::name_of;
 use crate::scenario::REGRESSIONS;
-
-const JUNIT: &str = "junit.xml";
 
 impl CrashRecord {
     /// Writes the files to `out`. Without it, a search with findings gets a new directory below

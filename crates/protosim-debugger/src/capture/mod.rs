@@ -4,13 +4,14 @@
 //! those two times, as reports do. Packet captures need one continuous clock.
 //!
 //! The cluster calls the tap for each log line, system call and packet. `pcap` encodes the
-//! packets, and `sink` is where each output goes.
+//! packets, `sink` is where each output goes, and `export` copies the files.
 
+mod export;
 mod pcap;
 mod sink;
 
-use std::fs::{self, File};
-use std::io::{self, Seek as _, Write as _};
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,11 +19,13 @@ use protosim_cluster::config::Secrets;
 use protosim_cluster::machine::{Event, Machine};
 use protosim_cluster::observer::{PacketStage, RunEvent};
 use protosim_cluster::tap::{Inspector, Tap, warn_incomplete};
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::format;
 use protosim_kernel::Packet;
 
+pub(crate) use self::export::check_directory;
 pub use self::sink::Sink;
 use crate::inspection::Inspection;
 
@@ -39,6 +42,17 @@ impl Outputs {
     const fn sinks(&mut self) -> [&mut Sink; 3] {
         [&mut self.logs, &mut self.strace, &mut self.pcap]
     }
+}
+
+/// Checks that `--pcap` would replace only a capture with the header that it writes itself.
+pub(crate) fn check_pcap(path: Option<&Path>) -> Result<(), Diagnostic> {
+    let is_own = |path: &Path| {
+        let expected = pcap::file_header();
+        let mut header = vec![0; expected.len()];
+        File::open(path).and_then(|mut file| file.read_exact(&mut header)).is_ok()
+            && header == expected
+    };
+    sink::check("--pcap", path, "an earlier capture of protosim", |_| path.is_some_and(is_own))
 }
 
 /// The tap behind the debugging options.
@@ -146,7 +160,7 @@ impl Tap for Recording {
 
         let Some(directory) = &self.outputs.files else { return };
         for mut machine in machines {
-            if let Err(error) = copy_files(&mut machine, directory) {
+            if let Err(error) = export::copy_files(&mut machine, directory) {
                 warn_incomplete(&error);
                 return;
             }
@@ -161,20 +175,4 @@ impl Tap for Recording {
     fn end_inspection(&mut self) {
         self.inspection = None;
     }
-}
-
-/// Copies the files of a machine to a subdirectory with its name. Sparse files keep their holes.
-fn copy_files(machine: &mut Machine, directory: &Path) -> io::Result<()> {
-    let directory = directory.join(&machine.supervisor.config.name);
-    for (path, contents) in machine.kernel.files() {
-        let path = directory.join(path.trim_start_matches('/'));
-        fs::create_dir_all(path.parent().unwrap_or(&directory))?;
-        let mut file = File::create(path)?;
-        file.set_len(contents.size())?;
-        for (offset, bytes) in contents.parts() {
-            file.seek(io::SeekFrom::Start(offset))?;
-            file.write_all(bytes)?;
-        }
-    }
-    Ok(())
 }

@@ -30,7 +30,7 @@ use crate::report::sweep_context::SweepContext;
 use crate::report::text;
 use crate::scenario::file;
 use crate::search::artefacts::{
-    self, FAILURES, PROGRAM, README, REPORT, SCENARIO, SHRUNK, SUMMARY,
+    self, FAILURES, JUNIT, PROGRAM, README, REPORT, SCENARIO, SHRUNK, SUMMARY,
 };
 use crate::search::clock::Stopwatch;
 use crate::search::report::{Launcher as _, Report};
@@ -191,7 +191,7 @@ impl Conclusion<'_> {
         };
         directory.write(REPORT, &html::sweep(system, &summary, &context, &flags, &link));
         let findings = self.extension.junit_tests(&summary, &found);
-        directory.write("junit.xml", &junit::report(&name, &summary, &context, findings));
+        directory.write(JUNIT, &junit::report(&name, &summary, &context, findings));
 
         let record = SweepRecord::of(kind, &summary, &context, found);
         directory.write_record(SUMMARY, &record);
@@ -450,7 +450,8 @@ impl Conclusion<'_> {
             print_diagnostic(&format!("{work} for up to {limit}, or until Ctrl-C"));
             let stopwatch = Stopwatch::start();
             let out = &failure_directory.join(SHRUNK);
-            let shrinking = Shrinking { system, jobs: self.jobs, limit, runs_max: u64::MAX, out };
+            let shrinking =
+                Shrinking { system, jobs: self.jobs, limit, runs_max: u64::MAX, out: Some(out) };
             if let Ok(shrunk) = shrinking.run(&scenario, &is_same) {
                 let mut report = super::shrink::report(system, &shrunk, stopwatch.ns());
                 report.context.cause = cause.to_vec();
@@ -520,7 +521,7 @@ impl Conclusion<'_> {
         // Options such as `--focus` change what a seed draws, and `merge` is not given them. The
         // directory of the failure records how its sweep was started.
         let directory = self.directory.path.join(artefacts::directory_of(failure));
-        if let Ok(launcher) = std::fs::read_to_string(directory.join(PROGRAM)) {
+        if let Ok(launcher) = protosim_files::read_text(directory.join(PROGRAM)) {
             command = command.replacen(self.system.names().command, launcher.trim_end(), 1);
         }
         Some(text::NextStep::new("by seed", command))

@@ -10,7 +10,6 @@ use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 
 use super::print_diagnostic;
-use crate::scenario::file::write_atomically;
 use crate::search::artefacts::{self, RUNS};
 use crate::search::report::Report;
 
@@ -55,7 +54,10 @@ impl Directory {
         if let Some(path) = directory.warn(create_new(&root.join(RUNS), &name)) {
             // Outside a Rust project, nothing else keeps `target` out of Git.
             for ignored in [root].into_iter().chain(created.as_deref()) {
-                directory.warn(fs::write(ignored.join(".gitignore"), "*\n"));
+                let rules = ignored.join(".gitignore");
+                if !rules.exists() {
+                    directory.warn(fs::write(rules, "*\n"));
+                }
             }
             #[cfg(unix)]
             directory.warn(point_latest_to(root, &path));
@@ -79,13 +81,13 @@ impl Directory {
 
     /// Writes a file. It is complete or unchanged.
     pub fn write(&self, name: &str, text: &str) {
-        self.warn(write_atomically(&self.path.join(name), text.as_bytes()));
+        self.warn(protosim_files::write(&self.path.join(name), text.as_bytes()));
     }
 
     /// Writes a record to a file. Returns `None` if that fails.
     pub fn write_record(&self, name: &str, record: &impl serde::Serialize) -> Option<()> {
         let text = serde_json::to_string_pretty(record).expect("a record is plain data") + "\n";
-        self.warn(write_atomically(&self.path.join(name), text.as_bytes()))
+        self.warn(protosim_files::write(&self.path.join(name), text.as_bytes()))
     }
 
     /// Writes the files of a failed run. Returns `None` if it has not failed, or after a warning.
@@ -136,6 +138,9 @@ fn create_new(runs: &Path, name: &str) -> io::Result<PathBuf> {
 fn point_latest_to(root: &Path, path: &Path) -> io::Result<()> {
     let Some(name) = path.file_name() else { return Ok(()) };
     let link = root.join(artefacts::LATEST);
+    if link.symlink_metadata().is_ok_and(|metadata| !metadata.is_symlink()) {
+        return Err(io::Error::other(format!("{} exists and is not a link", link.display())));
+    }
     // A rename replaces the link atomically, even if several commands run at once.
     let temporary = link.with_extension(format!("{}.tmp", std::process::id()));
     std::os::unix::fs::symlink(Path::new(RUNS).join(name), &temporary)?;

@@ -22,7 +22,7 @@ const WORDS_MAX: usize = 8;
 
 /// A line for each difference from the environment in the file `recorded`.
 pub(super) fn changes(system: &System, recorded: &Path) -> Vec<String> {
-    let Ok(recorded) = std::fs::read_to_string(recorded) else { return Vec::new() };
+    let Ok(recorded) = protosim_files::read_text(recorded) else { return Vec::new() };
     let current = BTreeMap::from_iter(system.environment());
 
     let mut changes = Vec::new();

@@ -114,7 +114,8 @@ impl From<io::Error> for CliError {
 
 impl From<FileError> for CliError {
     fn from(error: FileError) -> Self {
-        let bad_input = [io::ErrorKind::NotFound, io::ErrorKind::InvalidData];
+        let bad_input =
+            [io::ErrorKind::NotFound, io::ErrorKind::InvalidData, io::ErrorKind::FileTooLarge];
         match &error {
             FileError::Io { error: cause, .. } if !bad_input.contains(&cause.kind()) => {
                 Self::internal(error)

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::directory::Directory;
 use super::interrupt::{self, is_interrupted};
 use super::known::KnownArgs;
-use super::seeds::{Seeds, parse_seeds};
+use super::seeds::{Seeds, parse_kept_seeds};
 use super::{CliError, Output, SearchArgs, print_diagnostic};
 use crate::report::color::{Palette, Tone};
 use crate::report::effects;
@@ -55,7 +55,7 @@ pub(super) struct ExploreArgs {
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["seeds", "replicas", "clients", "requests"])]
     base: Vec<PathBuf>,
     /// The seeds of the base runs.
-    #[arg(long, value_name = "A..B", default_value = "0..5", value_parser = parse_seeds)]
+    #[arg(long, value_name = "A..B", default_value = "0..5", value_parser = parse_kept_seeds)]
     seeds: Seeds,
     /// The number of clients in drawn base runs.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=100))]
@@ -99,7 +99,7 @@ impl Progress {
     /// Reads the progress of the exploration with this identity.
     fn read(path: &Path, identity: u64) -> Result<Self, CliError> {
         let refuse = |message: String| CliError::usage(format!("{}: {message}", path.display()));
-        let text = std::fs::read_to_string(path).map_err(|error| refuse(error.to_string()))?;
+        let text = protosim_files::read_text(path).map_err(|error| refuse(error.to_string()))?;
         let progress: Self =
             serde_json::from_str(&text).map_err(|error| refuse(error.to_string()))?;
         if progress.identity != identity {
@@ -179,6 +179,7 @@ pub(super) fn run(
     replicas: Option<u8>,
     system: &System,
 ) -> Result<u8, CliError> {
+    args.search.out.as_deref().map_or(Ok(()), super::own_files::check_summary)?;
     let bases = bases_of(args, replicas, system)?;
     check_durability(args, &bases)?;
     let identity = identity_of(args, &bases, &build_of(system));

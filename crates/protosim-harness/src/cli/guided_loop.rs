@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use protosim_engine::engine::Span;
 use protosim_engine::format::counted;
 use protosim_engine::run::Verdict;
 
@@ -17,9 +16,6 @@ use crate::search::clock::Stopwatch;
 use crate::search::guided::{GuidedRun, GuidedSearch, store};
 use crate::search::report::Launcher as _;
 use crate::search::sweep::SweepPlan;
-
-/// How often the corpus is written. A search that is killed loses no more than this.
-const SAVE_INTERVAL: Span = Span::from_secs(300);
 
 /// The directory of the branches without a verdict.
 const UNKNOWN: &str = "unknown";
@@ -47,15 +43,11 @@ pub(super) fn search(recorder: &mut Recorder<'_, impl Extension>) {
     recorder.save();
     let mut progress = recorder.progress();
     let since_start = Stopwatch::start();
-    let mut since_save = Stopwatch::start();
-    let failures = search.run(&mut |run| {
+    let failures = search.run(&target, &mut |run| {
         let growth = recorder.add_states(since_start.ns(), run.states);
         progress.show_states(growth);
         add(recorder, run, &progress);
         progress.advance(recorder.summary().failed);
-        if since_save.lap(SAVE_INTERVAL) {
-            save(&search, &target);
-        }
     });
     drop(progress);
 
@@ -74,7 +66,7 @@ fn add(recorder: &mut Recorder<'_, impl Extension>, run: GuidedRun, progress: &P
         let name = format!("{:032x}.json", outcome.trace_hash);
         let path: PathBuf = recorder.directory.path.join(UNKNOWN).join(name);
         let text = file::text_of(&scenario);
-        recorder.directory.warn(file::write_atomically(&path, text.as_bytes()));
+        recorder.directory.warn(protosim_files::write(&path, text.as_bytes()));
         *reason += &format!(", in this branch: {}", recorder.setup.system.by_file(&path, None));
     }
 

@@ -73,7 +73,7 @@ pub(super) fn run(
         print(&format!("{} {}\n", outcome.seed.number(), text_of(&outcome)))
     };
     if args.stdin {
-        let parsed = file::parse(&io::read_to_string(io::stdin())?, system);
+        let parsed = file::parse(&protosim_files::read_text_from(io::stdin())?, system);
         print_hash(parsed.map_err(|errors| CliError::usage(errors[0].to_string()))?)?;
     } else {
         for seed in args.seeds.clone().map(Seed::new) {

@@ -2,8 +2,6 @@
 //!
 //! Each is identified by its signature.
 
-use std::fs::File;
-use std::io::{Read as _, Write as _};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -38,7 +36,7 @@ impl KnownArgs {
     pub fn read(&self) -> Result<Known, CliError> {
         let Some(path) = &self.known else { return Ok(Known::new()) };
         let refuse = |message: String| CliError::usage(format!("{}:{message}", path.display()));
-        let list = std::fs::read_to_string(path).map_err(|error| refuse(format!(" {error}")))?;
+        let list = protosim_files::read_text(path).map_err(|error| refuse(format!(" {error}")))?;
         parse(&list).map_err(|line| {
             refuse(format!("{line}: expected a signature of 16 hexadecimal digits and a reason"))
                 .hint("a sweep prints each signature after the name of its property")
@@ -48,24 +46,16 @@ impl KnownArgs {
     /// Appends entries to the list, which may not exist yet.
     pub(super) fn add(&self, entries: &Known) -> Result<(), CliError> {
         let Some(path) = &self.known else { return Ok(()) };
-        let append = || {
-            let mut file = File::options().read(true).append(true).create(true).open(path)?;
-            let mut list = String::new();
-            file.read_to_string(&mut list)?;
-            file.write_all(continuation(&list, entries).as_bytes())
-        };
-        append().map_err(|error| CliError::usage(format!("{}: {error}", path.display())))
+        protosim_files::append_text(path, &lines_of(entries))
+            .map_err(|error| CliError::usage(format!("{}: {error}", path.display())))
     }
 }
 
-/// The text that adds entries to the end of a list.
-fn continuation(list: &str, entries: &Known) -> String {
+/// The lines of a list with these entries.
+fn lines_of(entries: &Known) -> String {
     let mut entries = Vec::from_iter(entries);
     entries.sort_by_key(|(_, reason)| *reason);
     let mut text = String::new();
-    if !list.is_empty() && !list.ends_with('\n') && !entries.is_empty() {
-        text.push('\n');
-    }
     for (number, reason) in entries {
         let reason = Vec::from_iter(reason.split_whitespace()).join(" ");
         text += &format!("{}  {reason}\n", signature(*number));
@@ -76,7 +66,8 @@ fn continuation(list: &str, entries: &Known) -> String {
 /// Returns the number of the first invalid line if there is one.
 fn parse(list: &str) -> Result<Known, usize> {
     let mut known = Known::new();
-    for (line, number) in list.lines().zip(1_usize..) {
+    // A lone carriage return ends a line too, or one comment could hide the whole list.
+    for (line, number) in list.lines().flat_map(|line| line.split('\r')).zip(1_usize..) {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             continue;
@@ -100,9 +91,9 @@ mod tests {
 
     #[test]
     fn added_entries_get_lines_of_their_own() {
-        let list = "00000000000000ff  old";
+        let list = "# open bugs\r00000000000000ff  old\r\n";
         let entries = Known::from([(1, "two\nlines".to_owned())]);
-        let known = parse(&format!("{list}{}", continuation(list, &entries))).unwrap();
+        let known = parse(&format!("{list}{}", lines_of(&entries))).unwrap();
         assert_eq!(Vec::from_iter(known.values()), ["two lines", "old"]);
     }
 

@@ -16,7 +16,7 @@ use super::directory::Directory;
 use super::extension::{self, Extension};
 use super::options::CorpusArgs;
 use super::report_budget::ReportBudget;
-use super::{CliError, accounting, interrupt, print_diagnostic};
+use super::{CliError, accounting, interrupt, own_files, print_diagnostic};
 use crate::report::sweep_context::SweepContext;
 use crate::search::artefacts::{self, README, SCENARIO};
 use crate::search::guided::store;
@@ -56,6 +56,10 @@ pub(super) fn run(
     {
         let error = CliError::usage(format!("{} already contains other results", out.display()));
         return Err(error.hint("merge it too, or choose a new directory"));
+    }
+
+    if let Some(out) = &args.out {
+        own_files::check_sweep(out, system.names().name)?;
     }
 
     let directories = without_files(&args.directories)?;

@@ -9,7 +9,7 @@ use protosim_engine::system::System;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::seeds::{Seeds, parse_seeds};
+use super::seeds::{Seeds, parse_kept_seeds};
 use super::{CliError, Jobs, Output, OverrideArgs, ProfileName};
 use crate::report::json::FORMAT;
 use crate::search::mutate::mutate;
@@ -25,7 +25,7 @@ const MISSED: u8 = 15;
 #[derive(Debug, Args)]
 pub(super) struct MutateArgs {
     /// The range of seeds; the end is exclusive.
-    #[arg(long, value_name = "A..B", value_parser = parse_seeds, default_value = "0..200")]
+    #[arg(long, value_name = "A..B", value_parser = parse_kept_seeds, default_value = "0..200")]
     seeds: Seeds,
     #[command(flatten)]
     jobs: Jobs,

@@ -665,7 +665,7 @@ impl<'a, E: Extension> Recorder<'a, E> {
         };
         for path in self.written.extract_if(.., is_unlisted) {
             self.incomplete.retain(|(other, ..)| *other != path);
-            self.directory.warn(std::fs::remove_dir_all(path));
+            self.directory.warn(artefacts::remove_failure(&path));
         }
     }
 }

@@ -19,7 +19,6 @@ use crate::report::event_at::event_at;
 use crate::report::json::ReplayFields;
 use crate::report::summary::Unmet;
 use crate::report::text::row;
-use crate::scenario::file;
 use crate::search::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, SCENARIO, SHRUNK, stored_signature};
 use crate::search::recording::{Divergence, Recorder, Recording};
 use crate::search::regressions;
@@ -107,7 +106,7 @@ pub fn stored_run(system: &System, path: &Path) -> Result<(Scenario, Option<u64>
 
 /// Refuses a failure that was found on another CPU architecture. A pass would say nothing about it.
 fn check_architecture(scenario: &Path) -> Result<(), CliError> {
-    let facts = std::fs::read_to_string(scenario.with_file_name(ENVIRONMENT)).unwrap_or_default();
+    let facts = protosim_files::read_text(scenario.with_file_name(ENVIRONMENT)).unwrap_or_default();
     let recorded = facts.lines().find_map(|line| line.strip_prefix("architecture\t"));
     let Some(recorded) = recorded.filter(|recorded| *recorded != ARCH) else { return Ok(()) };
     let error = format!("this failure was found on {recorded}, so it cannot be replayed on {ARCH}");
@@ -122,9 +121,8 @@ fn recording_of(scenario: &Path) -> Result<Option<Recording>, CliError> {
         return Ok(None);
     }
     let refuse = |message: String| CliError::usage(format!("{}:{message}", path.display()));
-    let bytes = std::fs::read(&path).map_err(|error| refuse(format!(" {error}")))?;
-    let text = file::text_in(&bytes).map_err(|error| refuse(error.to_string()))?;
-    Recording::parse(text).map(Some).map_err(|error| refuse(error.to_string()))
+    let text = protosim_files::read_text(&path).map_err(|error| refuse(format!(" {error}")))?;
+    Recording::parse(&text).map(Some).map_err(|error| refuse(error.to_string()))
 }
 
 /// The result of comparing a replay with its recording.
@@ -228,7 +226,7 @@ impl Replay<'_> {
         if self.verdict != Verdict::Pass {
             return None;
         }
-        let recorded = std::fs::read_to_string(self.path().with_file_name(PROGRAM)).ok()?;
+        let recorded = protosim_files::read_text(self.path().with_file_name(PROGRAM)).ok()?;
         let recorded = recorded.trim_end();
         (recorded != self.system.names().command).then(|| recorded.to_owned())
     }

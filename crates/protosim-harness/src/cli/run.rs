@@ -17,7 +17,9 @@ use super::directory::Directory;
 use super::questions::Questions;
 use super::replay::{Replay, ScenarioFile};
 use super::shrinking::limit_trials;
-use super::{ADVANCED, CliError, Output, OverrideArgs, ProfileName, environment, print_diagnostic};
+use super::{
+    ADVANCED, CliError, Output, OverrideArgs, ProfileName, environment, own_files, print_diagnostic,
+};
 use crate::report::color::Palette;
 use crate::report::grid::{Detail, Grid};
 use crate::report::json::RunRecord;
@@ -155,7 +157,14 @@ fn run_and_report(
             return Err(CliError::usage("nothing to run").hint(hint));
         }
     };
+    if let Some(path) = &args.report {
+        own_files::check_page("--report", path)?;
+    }
+    if let Some(out) = &args.out {
+        own_files::check_summary(out)?;
+    }
     if let Some(path) = &args.write_scenario {
+        own_files::check_scenario(path, &scenario, source.as_ref().map(|source| &*source.path))?;
         file::write(path, &scenario)?;
     }
     if args.questions.are_asked() {
@@ -294,7 +303,8 @@ impl RunArgs {
         }
         self.output.print(&record, &report.text(wall_ns, Palette::Ansi))?;
         if let Some(path) = &self.report {
-            report.write_page(path)?;
+            let written = report.write_page(path);
+            written.map_err(|error| CliError::internal(format!("{}: {error}", path.display())))?;
         }
         if saved.is_some_and(|saved| !saved.is_reproducible) {
             return Err(CliError::nondeterminism("the same scenario gave two different runs"));

@@ -65,7 +65,7 @@ pub(super) fn run(args: &ScenarioArgs, system: &System) -> Result<u8, CliError> 
         ScenarioCommand::Format { files } => {
             for path in files {
                 let text = readable::text_of(&file::read(path, system)?, system);
-                file::write_atomically(path, text.as_bytes())
+                protosim_files::write(path, text.as_bytes())
                     .map_err(|error| FileError::Io { path: path.clone(), error })?;
             }
             Ok(0)

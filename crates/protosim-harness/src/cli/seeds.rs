@@ -63,6 +63,18 @@ pub fn parse_seeds(text: &str) -> Result<Seeds, String> {
     Ok(start..end)
 }
 
+/// As [`parse_seeds`], for a command that keeps the run of each seed in memory.
+pub(super) fn parse_kept_seeds(text: &str) -> Result<Seeds, String> {
+    const KEPT_SEEDS_MAX: u64 = 100_000;
+
+    let seeds = parse_seeds(text)?;
+    if seeds.end - seeds.start > KEPT_SEEDS_MAX {
+        let limit = count(KEPT_SEEDS_MAX);
+        return Err(format!("this command takes at most {limit} seeds. Use `sweep` for more"));
+    }
+    Ok(seeds)
+}
+
 /// The environment variables in which a batch scheduler or a CI system numbers parallel jobs.
 struct JobVariables {
     index: &'static str,

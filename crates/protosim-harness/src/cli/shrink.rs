@@ -17,7 +17,7 @@ use serde::Serialize;
 use super::interrupt::{self, is_interrupted};
 use super::known::KnownArgs;
 use super::shrinking::{Shrinking, limit_trials};
-use super::{ADVANCED, CliError, Jobs, Output, find_scenario, print_diagnostic};
+use super::{ADVANCED, CliError, Jobs, Output, find_scenario, own_files, print_diagnostic};
 use crate::explain::decision;
 use crate::report::color::Palette;
 use crate::report::json::{Explained, FORMAT, MessageRecord};
@@ -72,12 +72,18 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
         ));
     }
 
+    let out = args.out.clone().unwrap_or_else(|| path.with_file_name(SHRUNK));
+    let is_stream = own_files::is_stream(&out) && !out.is_dir();
+    if !is_stream {
+        own_files::check_shrunk(&out)?;
+    }
+
     let stopwatch = Stopwatch::start();
     interrupt::listen_and_cancel(&system.cancellation)?;
-    let out = args.out.clone().unwrap_or_else(|| path.with_file_name(SHRUNK));
     let limit = args.shrink_limit;
+    let saved = if is_stream { "The result" } else { "Each improvement" };
     print_diagnostic(&format!(
-        "shrinking for up to {limit}, or until Ctrl-C. Each improvement is saved to {}",
+        "shrinking for up to {limit}, or until Ctrl-C. {saved} is saved to {}",
         out.display()
     ));
     let runs_max = args.runs.unwrap_or(u64::MAX);
@@ -89,20 +95,13 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
         let is_meant = may_have_moved || stored.is_none_or(|stored| stored == finding.signature());
         is_meant && !known.contains_key(&finding.signature())
     };
-    let shrinking = Shrinking { system, jobs: args.jobs.count(), limit, runs_max, out: &out };
+    let jobs = args.jobs.count();
+    let shrinking = Shrinking { system, jobs, limit, runs_max, out: (!is_stream).then_some(&out) };
     let shrunk = match limit_trials(system, limit, || shrinking.run(&scenario, &is_new)) {
         Ok(shrunk) => shrunk,
         Err(_) if is_interrupted() => return Ok(INTERRUPTED),
         Err(NotShrunk::Passes(outcome)) => {
-            let reason = match &outcome.verdict {
-                Verdict::Pass => "it passes",
-                Verdict::Fail(_) if stored.is_some() => {
-                    "it no longer fails with the signature of its directory\n\
-                     hint: to shrink its new failure, copy the file to another directory"
-                }
-                Verdict::Fail(_) => "its failure is known",
-                Verdict::Unknown(reason) => &format!("it has no verdict: {reason}"),
-            };
+            let reason = why_not_shrunk(&outcome.verdict, stored.is_some());
             print_diagnostic(&format!("nothing to shrink in {}: {reason}", path.display()));
             return Ok(NOTHING_TO_SHRINK);
         }
@@ -114,12 +113,27 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
 
     let mut report = report(system, &shrunk, wall_ns);
     // The report took long to compute, so it is printed even if the file cannot be written.
-    let written = report.write_file(&out);
+    let written = if is_stream { report.write_scenario(&out) } else { report.write_file(&out) };
     let record =
         ShrinkRecord::of(system, &shrunk, wall_ns, out.display().to_string(), report.explained());
     args.output.print(&record, &report.text(0, Palette::Ansi))?;
     written.map_err(|error| CliError::internal(format!("{}: {error}", out.display())))?;
     Ok(record.exit_code)
+}
+
+/// Why a run with this verdict has nothing to shrink. `has_signature` says whether the scenario is
+/// stored under a signature.
+fn why_not_shrunk(verdict: &Verdict, has_signature: bool) -> String {
+    match verdict {
+        Verdict::Pass => "it passes".to_owned(),
+        Verdict::Fail(_) if has_signature => {
+            "it no longer fails with the signature of its directory\n\
+             hint: to shrink its new failure, copy the file to another directory"
+                .to_owned()
+        }
+        Verdict::Fail(_) => "its failure is known".to_owned(),
+        Verdict::Unknown(reason) => format!("it has no verdict: {reason}"),
+    }
 }
 
 /// The report of a failure that was shrunk in `wall_ns`.

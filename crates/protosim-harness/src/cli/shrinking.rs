@@ -36,7 +36,7 @@ pub(super) struct Shrinking<'a> {
     pub(super) limit: Span,
     pub(super) runs_max: u64,
     /// The file for the best scenario so far.
-    pub(super) out: &'a Path,
+    pub(super) out: Option<&'a Path>,
 }
 
 impl Shrinking<'_> {
@@ -80,12 +80,13 @@ impl Shrinking<'_> {
     }
 
     fn save(&self, mut best: Scenario, original: &Scenario) {
+        let Some(out) = self.out else { return };
         best.shrunk_from.get_or_insert(original.seed);
         // It may tell of steps that are gone.
         best.description.clear();
         self.system.record(&mut best);
         // The final result goes to the same file, and the user hears of any error then.
-        if let Err(error) = file::write_atomically(self.out, file::text_of(&best).as_bytes()) {
+        if let Err(error) = protosim_files::write(out, file::text_of(&best).as_bytes()) {
             tracing::debug!(%error, "cannot save the best scenario so far");
         }
     }

@@ -23,7 +23,7 @@ use super::recorder::{Recorder, SearchClock, Setup};
 use super::seeds::{Seeds, parse_seeds, parse_slice, seed_count};
 use super::{
     ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, accounting, arguments,
-    deadline, guided_loop, print_diagnostic, seed_loop,
+    deadline, guided_loop, own_files, print_diagnostic, seed_loop,
 };
 use crate::report::color::Palette;
 use crate::report::json::{FailureRecord, SweepRecord};
@@ -31,7 +31,7 @@ use crate::report::summary::Summary;
 use crate::report::sweep_context::SweepContext;
 use crate::report::text;
 use crate::search::clock::Stopwatch;
-use crate::search::regressions;
+use crate::search::regressions::{self, Owner};
 use crate::search::settings::Settings;
 use crate::search::shards::{RESULTS, Slice};
 use crate::search::sweep::{SweepPlan, sweep};
@@ -139,6 +139,9 @@ impl SweepArgs {
         let context = SweepContext { jobs, ..self.conclusion.context()? };
         let regressions = self.regressions(system)?;
         let destination = self.search.destination(system, RESULTS)?;
+        if let Some(out) = &self.search.out {
+            own_files::check_sweep(out, system.names().name)?;
+        }
         interrupt::listen_and_cancel(&system.cancellation)?;
         // A thread that will get no seed needs no boot.
         system.begin_sweep(self.seeds.clone().unwrap_or(OPEN_SEEDS).take(jobs).count());
@@ -209,14 +212,18 @@ impl SweepArgs {
         let stored = Some(Path::new(system.names().scenarios)).filter(|stored| stored.is_dir());
         let Some(directory) = self.regressions.as_deref().or(stored) else { return Ok(None) };
         let mut scenarios = Vec::new();
-        for path in regressions::files_in(directory)? {
-            if regressions::is_crash_scenario(&path) {
-                continue;
-            }
-            let command = regressions::tested_command(&path).map(system.conceal_command);
-            if command != system.tested_command {
-                let owner = command.as_deref().unwrap_or("protosim.toml");
-                print_diagnostic(&format!("skipping {}: it belongs to `{owner}`", path.display()));
+        let listing = regressions::list(directory)?;
+        for note in &listing.notes {
+            print_diagnostic(note);
+        }
+        let own = system.tested_command.clone().map_or(Owner::System, Owner::Command);
+        for path in listing.files {
+            let owner = match Owner::of(&path)? {
+                Owner::Command(line) => Owner::Command((system.conceal_command)(line)),
+                owner @ (Owner::System | Owner::Crash) => owner,
+            };
+            if owner != own {
+                print_diagnostic(&owner.note(&path));
                 continue;
             }
             let scenario = crate::scenario::file::read(&path, system)?;

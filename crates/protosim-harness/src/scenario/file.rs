@@ -5,8 +5,7 @@
 //! test, and then validates the values. So the code that runs a scenario can assume that it is
 //! valid.
 
-use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use protosim_engine::names::NodeNames;
@@ -16,6 +15,9 @@ use protosim_engine::scenario::untyped::{HasNodes, HasSelectors, Sections};
 use protosim_engine::scenario::{FORMAT, Scenario};
 use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
+
+/// The most errors that are reported for one text. Locating each of them reads the whole text.
+const ERRORS_MAX: usize = 20;
 
 /// Why a scenario could not be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -62,38 +64,33 @@ impl Invalid {
 ///
 /// When the file cannot be read or contains no scenario.
 pub fn read(path: &Path, system: &System) -> Result<Scenario, FileError> {
-    let bytes = fs::read(path).map_err(|error| FileError::Io { path: path.to_owned(), error })?;
     let invalid = |error| FileError::Invalid { path: path.to_owned(), error };
-    let text = text_in(&bytes).map_err(invalid)?;
-    parse(text, system).map_err(|mut errors| invalid(errors.swap_remove(0)))
+    parse(&read_text(path)?, system).map_err(|mut errors| invalid(errors.swap_remove(0)))
 }
 
-/// The text of a file.
+/// Reads the JSON of a scenario without checking its fields, for a look at what it tests.
 ///
 /// # Errors
 ///
-/// When the bytes are not valid UTF-8.
-pub fn text_in(bytes: &[u8]) -> Result<&str, Invalid> {
-    std::str::from_utf8(bytes).map_err(|error| {
-        let before = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
-        let message = "invalid UTF-8".to_owned();
-        Invalid::at(Position::of(&before, before.len()), message)
-    })
+/// When the file cannot be read or is not JSON.
+pub fn read_json(path: &Path) -> Result<serde_json::Value, FileError> {
+    let text = read_text(path)?;
+    serde_json::from_str(&text)
+        .map_err(|error| FileError::Invalid { path: path.to_owned(), error: syntax(&text, &error) })
+}
+
+fn read_text(path: &Path) -> Result<String, FileError> {
+    protosim_files::read_text(path).map_err(|error| FileError::Io { path: path.to_owned(), error })
 }
 
 /// Parses a scenario.
 ///
 /// # Errors
 ///
-/// All errors in order. If the text does not parse, only the first one.
+/// The first errors in order. If the text does not parse, only the first one.
 pub fn parse(text: &str, system: &System) -> Result<Scenario, Vec<Invalid>> {
     check_format(text).map_err(|error| vec![error])?;
-    let mut reader = serde_json::Deserializer::from_str(text);
-    let mut scenario: Scenario = system
-        .section_types
-        .during(|| serde_path_to_error::deserialize(&mut reader))
-        .map_err(|error| vec![malformed(text, &error)])?;
-    reader.end().map_err(|error| vec![syntax(text, &error)])?;
+    let mut scenario = deserialize(text, system).map_err(|error| vec![error])?;
 
     system.complete(&mut scenario);
     // The file has the user's names for nodes, and the simulator works with `r0`, `r1` and so on.
@@ -101,10 +98,22 @@ pub fn parse(text: &str, system: &System) -> Result<Scenario, Vec<Invalid>> {
 
     let mut errors: Vec<Invalid> = problems(&scenario, system)
         .into_iter()
+        .take(ERRORS_MAX)
         .map(|problem| Invalid::at(locate(text, &problem.path, problem.part), problem.message))
         .collect();
     errors.sort_by_key(|error| (error.line, error.column));
     if errors.is_empty() { Ok(scenario) } else { Err(errors) }
+}
+
+/// Parses a scenario as it is written, without completing or validating it.
+pub(super) fn deserialize(text: &str, system: &System) -> Result<Scenario, Invalid> {
+    let mut reader = serde_json::Deserializer::from_str(text);
+    let scenario = system
+        .section_types
+        .during(|| serde_path_to_error::deserialize(&mut reader))
+        .map_err(|error| malformed(text, &error))?;
+    reader.end().map_err(|error| syntax(text, &error))?;
+    Ok(scenario)
 }
 
 /// Refuses text that is not JSON, or has another format version. This comes first, because errors
@@ -162,7 +171,14 @@ fn syntax(text: &str, error: &serde_json::Error) -> Invalid {
         };
         return Invalid::at(Position::of(text, text.len()), message);
     }
-    Invalid { line: error.line().max(1), column: error.column().max(1), message }
+    let [line, column] = [error.line().max(1), error.column().max(1)];
+    let found = text.split('\n').nth(line - 1).and_then(|line| line.as_bytes().get(column - 1));
+    let cause = match found {
+        Some(b'/' | b'#') => ". JSON has no comments: use the fields `description` and `why`",
+        Some(b'`') => ". Remove the backticks of the Markdown code block",
+        Some(_) | None => "",
+    };
+    Invalid { line, column, message: message + cause }
 }
 
 /// The error without its position.
@@ -197,32 +213,6 @@ where
 ///
 /// When the file cannot be written.
 pub fn write(path: &Path, scenario: &Scenario) -> Result<(), FileError> {
-    write_atomically(path, text_of(scenario).as_bytes())
+    protosim_files::write(path, text_of(scenario).as_bytes())
         .map_err(|error| FileError::Io { path: path.to_owned(), error })
-}
-
-/// Writes a file atomically, and creates the directories above it.
-///
-/// # Errors
-///
-/// When the file cannot be written.
-pub fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    if let Some(directory) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-        fs::create_dir_all(directory)?;
-    }
-
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{}.tmp", std::process::id()));
-    let temporary = path.with_file_name(name);
-    let written = fs::File::create(&temporary)
-        .and_then(|mut file| {
-            file.write_all(bytes)?;
-            file.sync_all()
-        })
-        .and_then(|()| fs::rename(&temporary, path));
-    if written.is_err() {
-        // The first error matters more.
-        fs::remove_file(&temporary).ok();
-    }
-    written
 }

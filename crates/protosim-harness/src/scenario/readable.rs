@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use protosim_engine::scenario::Scenario;
+use protosim_engine::scenario::{FORMAT, Scenario};
 use protosim_engine::system::System;
 use serde_json::value::RawValue;
 
@@ -27,7 +27,25 @@ pub fn text_of(scenario: &Scenario, system: &System) -> String {
     let is_equal =
         |document: &Json| file::parse(&document.line(), system).is_ok_and(|read| read == *scenario);
     prune(&mut document, &mut Vec::new(), &is_equal);
+    for steps in document.children.iter_mut().filter(|field| field.is_steps()) {
+        steps.children.iter_mut().for_each(|step| prune_step(step, system));
+    }
     document.page()
+}
+
+/// Prunes a step in a scenario of its own, so that the cost does not grow with the other steps.
+fn prune_step(step: &mut Json, system: &System) {
+    let read = |step: &Json| {
+        let text = format!(r#"{{"format": {FORMAT}, "steps": [{}]}}"#, step.line());
+        file::deserialize(&text, system).ok()
+    };
+    let original = read(step);
+    // The path leads below a list, so that no field counts as one of the document.
+    let mut list = Json { name: None, shape: Shape::Array, children: vec![step.clone()] };
+    prune(&mut list, &mut vec![0], &|list| {
+        original.is_some() && read(&list.children[0]) == original
+    });
+    *step = list.children.swap_remove(0);
 }
 
 /// Removes each field below `path` without which the document still `is_equal`. The path has the
@@ -41,14 +59,18 @@ fn prune(document: &mut Json, path: &mut Vec<usize>, is_equal: &dyn Fn(&Json) ->
         if child.name.as_ref().is_some_and(is_optional) && is_equal(document) {
             continue;
         }
+        let is_pruned_later = path.is_empty() && child.is_steps();
         document.children_at(path).insert(index, child);
-        path.push(index);
-        prune(document, path, is_equal);
-        path.pop();
+        if !is_pruned_later {
+            path.push(index);
+            prune(document, path, is_equal);
+            path.pop();
+        }
     }
 }
 
 /// A JSON value that keeps the order of its fields, unlike [`serde_json::Value`].
+#[derive(Clone)]
 struct Json {
     /// The name of the field, if the parent is an object.
     name: Option<String>,
@@ -56,6 +78,7 @@ struct Json {
     children: Vec<Self>,
 }
 
+#[derive(Clone)]
 enum Shape {
     Scalar(String),
     Array,
@@ -79,6 +102,10 @@ impl Json {
             (Shape::Scalar(text.to_owned()), Vec::new())
         };
         Self { name: None, shape, children }
+    }
+
+    fn is_steps(&self) -> bool {
+        self.name.as_deref() == Some("steps")
     }
 
     fn children_at(&mut self, path: &[usize]) -> &mut Vec<Self> {

@@ -6,8 +6,8 @@
 //!     failures/SIGNATURE-seed-N/       the files of one failure
 //! ```
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use protosim_engine::engine::Seed;
 use protosim_engine::run::Finding;
@@ -52,6 +52,22 @@ pub const OUTPUT_TAG: &str = ".protosim-output";
 
 /// The file that explains the failure.
 pub const REPORT: &str = "report.html";
+
+/// The file with the results as tests, for CI systems.
+pub const JUNIT: &str = "junit.xml";
+
+/// The file with the operations of the clients.
+pub const HISTORY: &str = "history.jsonl";
+
+/// The file with the events of a run.
+pub const TRACE: &str = "trace.txt";
+
+/// The core dump of a program that has crashed.
+pub const CORE: &str = "core";
+
+/// The files of a failure that is not shrunk.
+const FAILURE_FILES: [&str; 9] =
+    [README, SCENARIO, REPORT, HISTORY, TRACE, EVENTS, PROGRAM, ENVIRONMENT, CORE];
 
 /// The directory of all output of a system, in the target directory of Cargo.
 #[must_use]
@@ -118,11 +134,31 @@ pub fn seed_suffix(seed: Seed, overrides: &Overrides) -> String {
 /// The signature under which a scenario is stored, if it is in a [`failure_directory`].
 #[must_use]
 pub fn stored_signature(scenario: &Path) -> Option<u64> {
-    let scenario = fs::canonicalize(scenario).ok()?;
-    let directory = scenario.parent()?.file_name()?.to_str()?;
-    let (digits, _) = directory.split_once("-seed-")?;
+    signature_in_name(fs::canonicalize(scenario).ok()?.parent()?)
+}
+
+/// The signature with which the name of a [`failure_directory`] begins.
+fn signature_in_name(directory: &Path) -> Option<u64> {
+    let (digits, _) = directory.file_name()?.to_str()?.split_once("-seed-")?;
     let signature = u64::from_str_radix(digits, 16).ok()?;
     (format!("{signature:016x}") == digits).then_some(signature)
+}
+
+/// Deletes a [`failure_directory`], unless it is shrunk or the user has added a file to it. Anything
+/// else at this path stays too.
+///
+/// # Errors
+///
+/// When the file system refuses.
+pub fn remove_failure(directory: &Path) -> io::Result<()> {
+    let is_own = |path: &PathBuf| FAILURE_FILES.iter().any(|name| path.ends_with(name));
+    let is_directory = directory.symlink_metadata().is_ok_and(|metadata| metadata.is_dir());
+    let files = entries(directory);
+    if !is_directory || signature_in_name(directory).is_none() || !files.iter().all(is_own) {
+        return Ok(());
+    }
+    files.iter().try_for_each(fs::remove_file)?;
+    fs::remove_dir(directory)
 }
 
 /// The [`failure_directory`] of a failure of a sweep.

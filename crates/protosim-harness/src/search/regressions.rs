@@ -14,6 +14,7 @@ use protosim_engine::format::signature;
 use protosim_engine::run::{Outcome, Purpose, Verdict};
 use protosim_engine::scenario::{Action, Expect, Scenario};
 use protosim_engine::system::{Runner, System};
+use serde_json::Value;
 
 use super::parallel::in_order;
 use super::sweep::{Judge, run_twice};
@@ -29,48 +30,94 @@ const UNEXPECTED: u8 = 10;
 /// The remedy for [`skipped_steps`].
 pub const SKIPPED_HINT: &str = "every handwritten step must be executed: change or remove it";
 
-/// All scenario files in a directory and below it, sorted by name.
+/// The files in a directory of regressions and below it, sorted by name.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// The files whose names end in `.json`.
+    pub files: Vec<PathBuf>,
+    /// A note about each other file that holds a scenario, such as `lost-write.json.txt`.
+    pub notes: Vec<String>,
+}
+
+/// Lists the regressions in a directory and below it.
 ///
 /// # Errors
 ///
 /// When the directory cannot be read.
-pub fn files_in(directory: &Path) -> Result<Vec<PathBuf>, FileError> {
+pub fn list(directory: &Path) -> Result<Listing, FileError> {
     let io = |error: io::Error| FileError::Io { path: directory.to_owned(), error };
-    let mut files = Vec::new();
+    let mut listing = Listing::default();
     for entry in fs::read_dir(directory).map_err(io)? {
         let path = entry.map_err(io)?.path();
         if path.is_dir() {
-            files.extend(files_in(&path)?);
-        } else if path.extension().is_some_and(|extension| extension == "json") {
-            files.push(path);
+            let below = list(&path)?;
+            listing.files.extend(below.files);
+            listing.notes.extend(below.notes);
+        } else if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")) {
+            listing.files.push(path);
+        } else if path.is_file() && file::read_json(&path).is_ok_and(|json| is_scenario(&json)) {
+            let note = format!("skipping {}: its name does not end in .json", path.display());
+            listing.notes.push(note);
         }
     }
-    files.sort();
-    Ok(files)
+    listing.files.sort();
+    listing.notes.sort();
+    Ok(listing)
 }
 
-/// The command line that the scenario at `path` tests, if it names one.
-#[must_use]
-pub fn tested_command(path: &Path) -> Option<String> {
-    let scenario: serde_json::Value = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
-    scenario["cluster"]["command"].as_str().map(str::to_owned)
+fn is_scenario(json: &Value) -> bool {
+    json["format"].is_u64() || json["crash"].is_object()
 }
 
-/// Whether `protosim crash` has saved the scenario at `path`. Those have a format of their own.
-#[must_use]
-pub fn is_crash_scenario(path: &Path) -> bool {
-    let bytes = fs::read(path).unwrap_or_default();
-    serde_json::from_slice(&bytes).is_ok_and(|file: serde_json::Value| file["crash"].is_object())
+/// The test to which a scenario belongs. Several tests may share a directory of regressions.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// The system that is simulated, or the cluster of `protosim.toml`.
+    System,
+    /// `protosim test` with this command line.
+    Command(String),
+    /// `protosim crash`, whose scenarios have a format of their own.
+    Crash,
 }
 
-/// Reads all scenarios in a directory and below it.
+impl Owner {
+    /// Reads the owner of the scenario at `path`.
+    ///
+    /// # Errors
+    ///
+    /// When the file cannot be read or is not JSON.
+    pub fn of(path: &Path) -> Result<Self, FileError> {
+        let json = file::read_json(path)?;
+        Ok(match json["cluster"]["command"].as_str() {
+            _ if json["crash"].is_object() => Self::Crash,
+            Some(command) => Self::Command(command.to_owned()),
+            None => Self::System,
+        })
+    }
+
+    /// The note with which another test skips the scenario at `path`.
+    #[must_use]
+    pub fn note(&self, path: &Path) -> String {
+        let name = match self {
+            Self::System => "protosim.toml",
+            Self::Command(command) => command,
+            Self::Crash => "protosim crash",
+        };
+        format!("skipping {}: it belongs to `{name}`", path.display())
+    }
+}
+
+/// Reads the scenarios in these files.
 ///
 /// # Errors
 ///
 /// Returns the error for the first file that cannot be read.
-pub fn read_all(directory: &Path, system: &System) -> Result<Vec<(PathBuf, Scenario)>, FileError> {
+pub fn read_all(
+    files: Vec<PathBuf>,
+    system: &System,
+) -> Result<Vec<(PathBuf, Scenario)>, FileError> {
     let read = |path: PathBuf| file::read(&path, system).map(|scenario| (path, scenario));
-    files_in(directory)?.into_iter().map(read).collect()
+    files.into_iter().map(read).collect()
 }
 
 /// Copies of `scenario` with other seeds, for a shrunk failure whose timing is fragile.

@@ -14,7 +14,9 @@ use protosim_engine::run::{Outcome, Purpose};
 use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::{Names, System};
 
-use super::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, README, REPORT, SCENARIO, SHRUNK};
+use super::artefacts::{
+    ENVIRONMENT, EVENTS, HISTORY, PROGRAM, README, REPORT, SCENARIO, SHRUNK, TRACE,
+};
 use super::recording::Recorder;
 use super::shrink::{End, Shrunk};
 use crate::explain::Explanation;
@@ -25,7 +27,7 @@ use crate::report::grid::{Detail, Grid};
 use crate::report::html::{self, Diagram};
 use crate::report::json::Explained;
 use crate::report::text::{self, FailureContext, NextStep};
-use crate::scenario::file::{text_of, write_atomically};
+use crate::scenario::file::text_of;
 
 /// Runs with more events leave no event hashes.
 const EVENTS_MAX: u64 = 1 << 21;
@@ -245,7 +247,7 @@ impl<'a> Report<'a> {
         if again.verdict.is_unfinished() {
             return Ok(());
         }
-        write_atomically(path, self.page(&mut diagram, &*history).as_bytes())
+        protosim_files::write(path, self.page(&mut diagram, &*history).as_bytes())
     }
 
     fn page(&self, diagram: &mut Diagram, history: &dyn ClientHistory) -> String {
@@ -265,9 +267,18 @@ impl<'a> Report<'a> {
     ///
     /// When the file system refuses.
     pub fn write_file(&mut self, path: &Path) -> io::Result<()> {
-        write_atomically(path, text_of(&self.scenario).as_bytes())?;
+        self.write_scenario(path)?;
         self.add_file(path);
         self.write_page(&path.with_extension("html"))
+    }
+
+    /// Writes only the scenario to `path`.
+    ///
+    /// # Errors
+    ///
+    /// When the file system refuses.
+    pub fn write_scenario(&self, path: &Path) -> io::Result<()> {
+        protosim_files::write(path, text_of(&self.scenario).as_bytes())
     }
 
     /// Writes only those files of a failure to `directory` that take no further run.
@@ -282,13 +293,14 @@ impl<'a> Report<'a> {
              run. To get them, run its seed.\n",
             self.text(0, Palette::Plain)
         );
-        write_atomically(&directory.join(README), readme.as_bytes())?;
-        write_atomically(&directory.join(SCENARIO), self.recorded().as_bytes())
+        protosim_files::write(&directory.join(README), readme.as_bytes())?;
+        protosim_files::write(&directory.join(SCENARIO), self.recorded().as_bytes())
     }
 
     /// Writes what a replay needs besides the scenario, and adds the commands for its file.
     fn write_origin(&mut self, directory: &Path) -> io::Result<()> {
-        let write = |name, text: &str| write_atomically(&directory.join(name), text.as_bytes());
+        let write =
+            |name, text: &str| protosim_files::write(&directory.join(name), text.as_bytes());
         self.add_file(&directory.join(SCENARIO));
         let environment = self.system.environment();
         if !environment.is_empty() {
@@ -305,7 +317,8 @@ impl<'a> Report<'a> {
     ///
     /// When the file system refuses.
     pub fn write_directory(&mut self, directory: &Path) -> io::Result<bool> {
-        let write = |name, text: &str| write_atomically(&directory.join(name), text.as_bytes());
+        let write =
+            |name, text: &str| protosim_files::write(&directory.join(name), text.as_bytes());
         self.write_origin(directory)?;
 
         let names = self.scenario.names();
@@ -327,8 +340,8 @@ impl<'a> Report<'a> {
         }
         write(README, &readme)?;
         write(REPORT, &self.page(&mut diagram, &*history))?;
-        write("history.jsonl", &history.lines())?;
-        write_atomically(&directory.join("trace.txt"), &trace.text.take())?;
+        write(HISTORY, &history.lines())?;
+        protosim_files::write(&directory.join(TRACE), &trace.text.take())?;
         if again.counters.events <= EVENTS_MAX && !again.is_cut_short {
             write(EVENTS, &recorder.finish(again.trace_hash).text())?;
         }

@@ -325,10 +325,14 @@ impl Sweep {
         let corpus = store::directory(&out.join(store::CORPUS), plan.settings);
         let search = GuidedSearch::new(&self.system, plan, &corpus);
         let mut progress = Progress::start();
-        search.run(&mut |GuidedRun { scenario, outcome, wall_ns, states }| {
+        search.run(&corpus, &mut |GuidedRun { scenario, outcome, wall_ns, states }| {
             progress.count(|| counted(states, "abstract state"));
             results.add(outcome, wall_ns, || scenario);
         });
+        if search.skipped() > 0 {
+            let [files, place] = [counted(search.skipped(), "file"), corpus.display().to_string()];
+            say(&format!("skipped {files} in {place}: invalid, or ruled out by this test"));
+        }
         if let Err(error) = search.save(&corpus) {
             say(&format!("warning: the corpus in {} was not saved: {error}", corpus.display()));
         }
@@ -336,7 +340,12 @@ impl Sweep {
 
     fn replay_regressions(&self, environment: &Environment) -> Result<(), Failed> {
         let Some(directory) = &self.options.regressions else { return Ok(()) };
-        let scenarios = regressions::read_all(directory, &self.system).map_err(Failed::because)?;
+        let listing = regressions::list(directory).map_err(Failed::because)?;
+        for note in &listing.notes {
+            say_uncaptured(note);
+        }
+        let scenarios =
+            regressions::read_all(listing.files, &self.system).map_err(Failed::because)?;
         let replayed =
             regressions::replay(&scenarios, &self.system, self.options.jobs, &require_answers);
         if let Some(unmet) = replayed.unmet.first() {

@@ -4,7 +4,6 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "the server only counts")]
 
 use insta::assert_snapshot;
-use protosim_harness::scenario::file::write_atomically;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Span, Token};
 
 use crate::redact::redact;
@@ -46,7 +45,9 @@ const SCENARIO: &str = r#"{
 /// Runs the test with one regression, in the file `name`.
 fn run_with(name: &str, scenario: &str) -> Result<(), String> {
     let directory = tempfile::tempdir().expect("a directory for the scenario");
-    write_atomically(&directory.path().join(name), scenario.as_bytes()).expect("it is written");
+    let path = directory.path().join(name);
+    std::fs::create_dir_all(path.parent().expect("it is in the directory")).expect("it is created");
+    std::fs::write(path, scenario).expect("it is written");
     let test = protosim_protocol::test::<Ticks>().no_clients().seeds(0..1);
     let Err(failed) = test.regressions(directory.path()).outcome() else { return Ok(()) };
     Err(redact(&failed.text.replace(&*directory.path().to_string_lossy(), "[DIRECTORY]")))

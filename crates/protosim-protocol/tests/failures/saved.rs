@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use protosim_harness::scenario::file::write_atomically;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Servers, Span, Test, Token};
 use test_effort::quick_or_full;
 
@@ -120,7 +119,7 @@ fn power_losses() -> String {
 /// Runs a scenario, and returns the report if it fails.
 fn failure_in(scenario: &str, test: Test<Tally>) -> Option<String> {
     let directory = tempfile::tempdir().expect("a directory for the scenario");
-    write_atomically(&directory.path().join("power.json"), scenario.as_bytes()).expect("written");
+    std::fs::write(directory.path().join("power.json"), scenario).expect("written");
     let test = test.regressions(directory.path()).seeds(0..1).shrink_runs(0);
     test.outcome().err().map(|failed| failed.text)
 }

@@ -1,6 +1,5 @@
 //! The days on which the TLS certificates of a project are valid. No run leaves them.
 
-use std::fs;
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -41,7 +40,7 @@ pub(super) fn valid_days(directory: &Path) -> Option<RangeInclusive<Date>> {
     for path in walk.flatten().map(ignore::DirEntry::into_path) {
         let extension = path.extension().unwrap_or_default();
         if EXTENSIONS.iter().any(|known| extension == *known) && path.is_file() {
-            let found = periods_in(&fs::read_to_string(&path).unwrap_or_default());
+            let found = periods_in(&protosim_files::read_text(&path).unwrap_or_default());
             tracing::debug!(?path, ?found, "the validity of certificates");
             periods.extend(found);
         }

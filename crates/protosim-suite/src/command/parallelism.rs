@@ -21,7 +21,7 @@ pub(super) fn is_configured(directory: &str, prefixes: &[&str], settings: &[&str
     entries.any(|entry| {
         let name = entry.file_name();
         prefixes.iter().any(|prefix| name.to_string_lossy().starts_with(prefix))
-            && fs::read_to_string(entry.path())
+            && protosim_files::read_text(entry.path())
                 .is_ok_and(|text| settings.iter().any(|setting| text.contains(setting)))
     })
 }

@@ -48,7 +48,9 @@ pub(super) fn of_project(root: &Path) -> String {
             continue;
         }
         bytes_left -= size;
-        for name in fs::read_to_string(&file).unwrap_or_default().lines().filter_map(declared_in) {
+        for name in
+            protosim_files::read_text(&file).unwrap_or_default().lines().filter_map(declared_in)
+        {
             names += name;
             names.push('\n');
         }

@@ -50,6 +50,12 @@ const SCRIPTS: [&str; 15] = [
     include_str!("page/main.js"),
 ];
 
+/// Whether a file with this beginning is a [`page`], of this release or of an earlier one.
+#[must_use]
+pub fn is_page(head: &str) -> bool {
+    head.contains("<noscript>This report needs JavaScript. It loads nothing from a network.")
+}
+
 /// A page that shows `data`. Its field `kind` chooses the script that lays it out.
 #[must_use]
 pub fn page(title: &str, mut data: Value) -> String {

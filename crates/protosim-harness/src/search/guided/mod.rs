@@ -37,7 +37,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use protosim_engine::engine::Seed;
+use protosim_engine::engine::{Seed, Span};
 use protosim_engine::run::{AbstractStates, Outcome, Purpose, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::{Runner, System};
@@ -58,6 +58,12 @@ const SEED_STRIDE: u64 = 1_000_000_000_000;
 /// A search that continues a corpus skips up to this many seeds. Its ordinary seeds then stay below
 /// the small ones.
 const SEED_OFFSET_MAX: u64 = 4_000 * SEED_STRIDE;
+
+/// The shortest time between two saves of the corpus during a search.
+const SAVE_INTERVAL_MIN: Span = Span::from_secs(1);
+
+/// The time until the next save is at least this multiple of the time that the last one has taken.
+const SAVE_COST_FACTOR: u64 = 50;
 
 /// A run of a guided search.
 #[derive(Debug)]
@@ -87,6 +93,8 @@ struct Shared {
     numbers: Range<u64>,
     /// The files that the corpus has had since the start, and that a save may delete.
     files: Vec<PathBuf>,
+    /// The saved runs that this search has yet to repeat, or is repeating.
+    pending: BTreeSet<PathBuf>,
     /// The saved runs that must stay although they are no parents: they fail, or could not be read.
     unusable: Vec<PathBuf>,
     /// How many of the `unusable` runs could not be read.
@@ -105,6 +113,7 @@ impl<'a> GuidedSearch<'a> {
         let shared = Shared {
             planner: Planner::new(first, files.clone()),
             numbers: plan.seeds.clone(),
+            pending: files.iter().cloned().collect(),
             files,
             unusable: Vec::new(),
             skipped: 0,
@@ -118,7 +127,9 @@ impl<'a> GuidedSearch<'a> {
 
     /// Runs until the plan is over, and passes each run to `done`. Returns the number of runs with a
     /// new failure.
-    pub fn run(&self, done: &mut dyn FnMut(GuidedRun)) -> u64 {
+    ///
+    /// Meanwhile, the corpus is written to `directory`, so that a search that is killed loses little.
+    pub fn run(&self, directory: &Path, done: &mut dyn FnMut(GuidedRun)) -> u64 {
         let plan = self.plan;
         let failures = AtomicU64::new(0);
         let work = |runner: &mut Runner| {
@@ -131,7 +142,19 @@ impl<'a> GuidedSearch<'a> {
             }
             Some(run)
         };
-        unordered(plan.jobs, || self.system.runner(), work, done);
+        let mut interval = SAVE_INTERVAL_MIN;
+        let mut since_save = Stopwatch::start();
+        let consume = |run| {
+            done(run);
+            if since_save.lap(interval) {
+                // The caller hears of the error from the final save.
+                if let Err(error) = self.write(directory, usize::MAX) {
+                    tracing::debug!(%error, "cannot save the corpus so far");
+                }
+                interval = Span::from_ns(since_save.ns() * SAVE_COST_FACTOR).max(SAVE_INTERVAL_MIN);
+            }
+        };
+        unordered(plan.jobs, || self.system.runner(), work, consume);
         failures.into_inner()
     }
 
@@ -158,6 +181,9 @@ impl<'a> GuidedSearch<'a> {
         let mut shared = self.shared();
         if let Some(features) = &features {
             shared.planner.add_seed(&scenario, features, outcome.counters.events);
+        }
+        if let Some(file) = &file {
+            shared.pending.remove(file);
         }
         if outcome.verdict != Verdict::Pass {
             shared.unusable.extend(file.clone());
@@ -191,6 +217,7 @@ impl<'a> GuidedSearch<'a> {
                         return (scenario, Some(path));
                     }
                     let mut shared = self.shared();
+                    shared.pending.remove(&path);
                     shared.unusable.push(path);
                     shared.skipped += 1;
                 }
@@ -226,19 +253,23 @@ impl<'a> GuidedSearch<'a> {
     ///
     /// When a file cannot be written. Nothing is deleted then.
     pub fn save(&self, directory: &Path) -> io::Result<u64> {
+        // Short searches add more files than they repeat.
+        self.write(directory, PARENTS_MAX)
+    }
+
+    /// As [`Self::save`]. Saved runs that are still to be repeated are kept up to `files_max` in all.
+    fn write(&self, directory: &Path, files_max: usize) -> io::Result<u64> {
         let shared = self.shared();
         let parents = shared.planner.corpus.parents();
-        // Short searches add more files than they repeat.
-        let room = PARENTS_MAX.saturating_sub(parents.len());
-        let unread = shared.planner.stored.iter().take(room);
-        let mut needed: Vec<PathBuf> = unread.chain(&shared.unusable).cloned().collect();
+        let pending = shared.pending.iter().take(files_max.saturating_sub(parents.len()));
+        let mut needed: Vec<PathBuf> = pending.chain(&shared.unusable).cloned().collect();
         let mut old = shared.files.clone();
         drop(shared);
 
         fs::create_dir_all(directory)?;
         let mut kept = BTreeSet::new();
         for parent in parents {
-            // An earlier save may have deleted the file while its run was under way.
+            // Another search in the same directory may have deleted the file.
             if let Some(path) = parent.file.as_ref().filter(|path| path.exists()) {
                 needed.push(path.clone());
             } else {

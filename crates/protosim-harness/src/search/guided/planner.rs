@@ -44,7 +44,7 @@ pub(super) enum Job {
 pub(super) struct Planner {
     pub(super) corpus: Corpus,
     /// The saved runs that have not been repeated yet.
-    pub(super) stored: Vec<PathBuf>,
+    stored: Vec<PathBuf>,
     pool: FaultPool,
     /// Jobs share this record of the effort, so that they can compare seeds on their own threads.
     effort: Arc<Effort>,

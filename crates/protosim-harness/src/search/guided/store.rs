@@ -2,7 +2,7 @@
 //!
 //! The files hold no abstract states. A later search runs each of them again, so a corpus survives
 //! changes of the code, and two corpora are merged by copying their files into one directory. Each
-//! file is named after the hash of its content. A search deletes no file with another name.
+//! file is named after the hash of its content. A search deletes no other file.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -40,7 +40,9 @@ pub fn directory(root: &Path, settings: Settings) -> PathBuf {
 #[must_use]
 pub fn files(directory: &Path) -> Vec<PathBuf> {
     let mut files = entries(directory);
-    files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
+    files.retain(|path| {
+        path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
+    });
     files
 }
 
@@ -69,21 +71,26 @@ pub(super) fn read(
 
 /// Adds a file with this content to `directory`, and returns its path.
 ///
-/// A file that a crash leaves incomplete is skipped later, so this does not wait for the disk.
+/// A file that a power loss leaves incomplete is skipped later, so this does not wait for the disk.
 pub(super) fn write(directory: &Path, text: &[u8]) -> io::Result<PathBuf> {
-    let path = directory.join(format!("{:016x}.json", xxh3_64(text)));
+    let path = directory.join(name_of(text));
     if !fs::metadata(&path).is_ok_and(|file| file.len() == text.len() as u64) {
-        fs::write(&path, text)?;
+        // The search may be killed at any moment.
+        let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
+        fs::write(&temporary, text)?;
+        fs::rename(temporary, &path)?;
     }
     Ok(path)
 }
 
+fn name_of(text: &[u8]) -> String {
+    format!("{:016x}.json", xxh3_64(text))
+}
+
 /// Deletes those of the `old` files that a search has written, unless they are `kept`.
 pub(super) fn remove(old: &[PathBuf], kept: &BTreeSet<PathBuf>) {
-    let has_own_name = |path: &Path| {
-        let name = path.file_stem().and_then(|name| name.to_str()).unwrap_or_default();
-        name.len() == 16 && u64::from_str_radix(name, 16).is_ok()
-    };
+    let has_own_name =
+        |path: &Path| fs::read(path).is_ok_and(|text| path.ends_with(name_of(&text)));
     for path in old.iter().filter(|path| !kept.contains(*path) && has_own_name(path)) {
         // Another search in the same directory may have removed it.
         fs::remove_file(path).ok();

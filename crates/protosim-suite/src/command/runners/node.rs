@@ -69,8 +69,10 @@ fn runners(words: &[String]) -> Vec<RunnerVersion> {
 fn installed_version(package: &str) -> Option<String> {
     let manifest = Path::new("node_modules").join(package).join("package.json");
     let directory = std::env::current_dir().ok()?;
-    let text = directory.ancestors().find_map(|path| std::fs::read(path.join(&manifest)).ok())?;
-    let manifest: Value = serde_json::from_slice(&text).ok()?;
+    let text = directory
+        .ancestors()
+        .find_map(|path| protosim_files::read_text(path.join(&manifest)).ok())?;
+    let manifest: Value = serde_json::from_str(&text).ok()?;
     Some(manifest["version"].as_str()?.to_owned())
 }
 
@@ -80,8 +82,8 @@ fn commands(words: &[String], depth: usize) -> Vec<Vec<String>> {
     if depth == MAX_DEPTH || !mentions(words, &["npm", "pnpm", "yarn"]) {
         return all;
     }
-    let package = std::fs::read("package.json").unwrap_or_default();
-    let package: Value = serde_json::from_slice(&package).unwrap_or_default();
+    let package = protosim_files::read_text("package.json").unwrap_or_default();
+    let package: Value = serde_json::from_str(&package).unwrap_or_default();
     for word in words {
         for name in [format!("pre{word}"), word.clone(), format!("post{word}")] {
             if let Some(script) = package["scripts"][name].as_str().and_then(shlex::split) {

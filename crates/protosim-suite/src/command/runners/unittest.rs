@@ -2,7 +2,6 @@
 //!
 //! Python runs the plugin instead, which replaces `unittest.main` and then runs the user's program.
 
-use std::fs;
 use std::ops::Range;
 
 use protosim_cluster::suite::RunnerVersion;
@@ -44,7 +43,7 @@ fn program(words: &[String]) -> Option<Range<usize>> {
         [script, ..] => (script.clone(), 1),
         [] => return None,
     };
-    let source = fs::read_to_string(file).ok()?;
+    let source = protosim_files::read_text(file).ok()?;
     calls_main(&source).then_some(start..start + length)
 }
 
@@ -87,7 +86,7 @@ mod tests {
     #[test]
     fn script_is_not_recognized_if_python_would_ignore_the_plugin() {
         let script = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&script, "unittest.main()").unwrap();
+        std::fs::write(&script, "unittest.main()").unwrap();
         for (option, is_recognized) in
             [("-u", true), ("-Werror::ImportWarning", true), ("-I", false), ("-sE", false)]
         {
