@@ -12,6 +12,7 @@
 //! - A real secret in a name, such as a parameter of the test, gets a placeholder that
 //!   [can be expanded again](Secrets::redact_name).
 
+mod patterns;
 mod shortened;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use self::patterns::{Pattern, Patterns};
 use self::unescape::{Unescaped, unescape};
 
 /// Shorter values, such as `1` or `true`, occur in any output by chance.
@@ -39,20 +41,10 @@ const FRAGMENT: usize = 12;
 /// Where a secret is in a text, and the name of its variable.
 type Match<'a> = (Range<usize>, &'a str);
 
-#[derive(Clone)]
-struct Pattern {
-    text: String,
-    variable: String,
-}
-
 /// The strings that must not be stored.
 #[derive(Clone, Default)]
 pub struct Secrets {
-    /// The patterns by their first two bytes.
-    patterns: BTreeMap<u16, Vec<Pattern>>,
-    /// For each pair of bytes, whether it has patterns. Every byte of output is looked up here.
-    /// Empty if there are none.
-    has_patterns: Vec<bool>,
+    patterns: Patterns,
     /// The credentials without their escapes.
     credentials: Vec<Pattern>,
     /// The value of each variable.
@@ -103,7 +95,7 @@ impl Secrets {
 
     /// Also hides all that `other` hides.
     pub fn extend(&mut self, other: &Self) {
-        for Pattern { text, variable } in other.patterns.values().flatten() {
+        for Pattern { text, variable } in other.patterns.iter() {
             self.add_pattern(variable, text);
         }
         self.files.extend(other.files.iter().cloned());
@@ -120,31 +112,21 @@ impl Secrets {
         }
     }
 
-    /// A text that several variables contain is named after the first of them.
     fn add_pattern(&mut self, variable: &str, text: &str) {
-        if text.len() < MIN_UNESCAPED {
-            return;
+        if text.len() >= MIN_UNESCAPED {
+            self.patterns.add(variable, text);
         }
-        let key = key(text.as_bytes());
-        let patterns = self.patterns.entry(key).or_default();
-        if patterns.iter().all(|pattern| pattern.text != text) {
-            patterns.push(Pattern { text: text.to_owned(), variable: variable.to_owned() });
-        }
-        self.has_patterns.resize(1 << u16::BITS, false);
-        self.has_patterns[usize::from(key)] = true;
     }
 
     /// Stops hiding the values and fragments that occur in `public`.
     pub fn exempt(&mut self, public: &str) {
         let mut found = BTreeSet::new();
         for text in [public, &unescape(public)] {
-            found.extend(self.occurrences(text).map(|(range, _)| text[range].to_owned()));
+            let matches = self.patterns.find(text).into_iter();
+            found.extend(matches.map(|(range, _)| text[range].to_owned()));
         }
         self.credentials.retain(|pattern| !found.contains(&pattern.text));
-        self.patterns.retain(|_, patterns| {
-            patterns.retain(|pattern| !found.contains(&pattern.text));
-            !patterns.is_empty()
-        });
+        self.patterns.retain(|pattern| !found.contains(&pattern.text));
     }
 
     /// Whether there is nothing to hide.
@@ -306,10 +288,10 @@ impl Secrets {
         if self.is_empty() {
             return Vec::new();
         }
-        let mut matches = Vec::from_iter(self.occurrences(text));
+        let mut matches = self.patterns.find(text);
         if let Some(reduced) = Unescaped::of(text) {
             let ends = shortened::ends(&reduced.text, &self.credentials);
-            let found = self.occurrences(&reduced.text).chain(ends);
+            let found = self.patterns.find(&reduced.text).into_iter().chain(ends);
             matches.extend(found.map(|(range, variable)| (reduced.origin(&range), variable)));
         } else {
             matches.extend(shortened::ends(text, &self.credentials));
@@ -327,29 +309,12 @@ impl Secrets {
         }
         secrets
     }
-
-    /// The patterns that occur literally in a text.
-    fn occurrences<'a>(&'a self, text: &str) -> impl Iterator<Item = Match<'a>> {
-        let text = text.as_bytes();
-        let has_patterns = |key: u16| self.has_patterns.get(usize::from(key)) == Some(&true);
-        let keys = text.windows(2).map(key).enumerate().filter(move |(_, key)| has_patterns(*key));
-        keys.flat_map(move |(start, key)| {
-            let patterns = self.patterns.get(&key).into_iter().flatten();
-            patterns
-                .filter(move |pattern| text[start..].starts_with(pattern.text.as_bytes()))
-                .map(move |pattern| (start..start + pattern.text.len(), &*pattern.variable))
-        })
-    }
 }
 
 impl fmt::Debug for Secrets {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Secrets").finish_non_exhaustive()
     }
-}
-
-const fn key(bytes: &[u8]) -> u16 {
-    u16::from_le_bytes([bytes[0], bytes[1]])
 }
 
 /// All substrings of [`FRAGMENT`] bytes, extended to whole characters.

@@ -3,7 +3,8 @@
 //! pytest prints `'Kq7!x#Zp41$m...bN5)cV8*dL3'`. Such ends can be too short to be hidden wherever
 //! they appear, but the mark of the cut identifies them.
 
-use super::{MIN_VALUE, Match, Pattern};
+use super::patterns::Pattern;
+use super::{MIN_VALUE, Match};
 
 pub(super) const ELLIPSIS: &str = "…";
 

@@ -159,3 +159,19 @@ fn nothing_is_left_to_hide_once_all_values_are_exempt() {
     secrets.exempt("postgres:16");
     assert!(secrets.is_empty());
 }
+
+#[test]
+fn each_fragment_of_a_large_file_is_hidden() {
+    let stream = &mut Seed::new(0).stream("test");
+    let key = Vec::from_iter((0..2_000).map(|_| format!("{:08x}", stream.below(1 << 31)))).concat();
+    let secrets = password(&key);
+    for start in (0..key.len() - FRAGMENT).step_by(97) {
+        assert_eq!(secrets.redacted(&format!("<{}>", &key[start..start + FRAGMENT])), "<${P}>");
+    }
+    assert_eq!(secrets.redacted(&key[..FRAGMENT - 1]), &key[..FRAGMENT - 1]);
+}
+
+#[test]
+fn password_that_is_mostly_quotes_and_backslashes_is_hidden() {
+    assert_eq!(password(r#"q"\'z\7"#).redacted(r#"got q\"\\\'z\\7."#), "got ${P}.");
+}

@@ -40,20 +40,27 @@ impl Unit {
 impl Unescaped {
     /// Returns `None` if the text is in the reduced form already, as most lines of a log are.
     pub(super) fn of(original: &str) -> Option<Self> {
-        let is_special = |byte: u8| b"\\%&'\"+".contains(&byte) || byte == ESCAPE || byte > 0x7f;
-        if !original.bytes().any(is_special) {
+        if !original.bytes().any(|byte| may_escape(byte) || matches!(byte, b'\'' | b'"' | b'+')) {
             return None;
         }
 
         let mut units = Vec::with_capacity(original.len());
+        // How many more characters may still end an escape. Most are far from the start of any.
+        let mut reach = 0;
         for (start, character) in original.char_indices() {
             let origin = start..start + character.len_utf8();
             units.push(Unit { code: character.into(), origin });
-            // The result of one escape may complete another: `%26quot%3B` is `&quot;`, and so `"`.
-            while reduce_end(&mut units) {}
+            if reach > 0 || may_escape(original.as_bytes()[start]) {
+                let count = units.len();
+                // The result of one escape may complete another: `%26quot%3B` is `&quot;`, so `"`.
+                while reduce_end(&mut units) {}
+                let is_renewed = units.len() < count || may_escape(original.as_bytes()[start]);
+                reach = if is_renewed { COLOR_MAX + 2 } else { reach - 1 };
+            }
         }
 
-        let mut reduced = Self { text: String::new(), origins: Vec::new() };
+        let text = String::with_capacity(original.len());
+        let mut reduced = Self { text, origins: Vec::with_capacity(original.len()) };
         for Unit { code, origin } in units {
             match char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER) {
                 '\\' | '\'' | '"' => {}
@@ -75,6 +82,11 @@ impl Unescaped {
 /// The reduced form of a text.
 pub(super) fn unescape(text: &str) -> String {
     Unescaped::of(text).map_or_else(|| text.to_owned(), |reduced| reduced.text)
+}
+
+/// Whether a byte may begin an escape or a color, or belongs to a character beyond ASCII.
+const fn may_escape(byte: u8) -> bool {
+    matches!(byte, b'\\' | b'%' | b'&' | ESCAPE | 0x80..)
 }
 
 /// Replaces the last units by the one that they stand for. Returns whether there were such units.
