@@ -418,7 +418,11 @@ impl Operations for Programs {
         answer: Option<&Answer>,
     ) -> Map<String, Value> {
         let mut fields = operation.line(answer);
-        fields.values_mut().for_each(|value| cluster.config.secrets.redact_json(value));
+        // A checker must recognize these words, which come from the workload and not from a program.
+        let is_data = |name: &str| !matches!(name, "f" | "process" | "type");
+        for (_, value) in fields.iter_mut().filter(|(name, _)| is_data(name)) {
+            cluster.config.secrets.redact_json(value);
+        }
         fields
     }
 
@@ -608,7 +612,8 @@ impl NodeView for Node {
             return None;
         }
         let facts = supervisor.facts.iter().map(|(name, value)| format!(" {name}={value}"));
-        Some(supervisor.state().to_owned() + &facts.collect::<String>())
+        let facts: String = facts.collect();
+        Some(supervisor.state().to_owned() + &supervisor.config.secrets.redacted(&facts))
     }
 
     fn crash_states(&self) -> usize {

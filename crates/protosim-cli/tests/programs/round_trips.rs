@@ -45,6 +45,16 @@ fn trigger_names_a_request_without_its_values() {
 }
 
 #[test]
+fn trigger_matches_a_request_with_a_secret_by_its_value_or_by_its_name() {
+    let project = application("while sleep 2; do ask use $DB_PASSWORD || echo use failed; done");
+    project.edit_config("environment.ECHO", "environment.DB_PASSWORD = 'marker'\nenvironment.ECHO");
+    for text in ["app -> db: use marker", "app -> db: use DB_PASSWORD"] {
+        let output = project.run_steps(&step_at("Request", text, "outage"), "--logs -");
+        assert_eq!(output.exits(exit::OK).text.matches("use failed").count(), 1, "{}", output.text);
+    }
+}
+
+#[test]
 fn late_replies_outlast_the_timeout_of_the_caller() {
     let project = application(WORK);
     for (seed, why, length) in [(12, "late reply", "3.6s"), (13, "very late reply", "6.6s")] {

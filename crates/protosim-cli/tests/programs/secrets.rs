@@ -114,3 +114,16 @@ fn crash_saves_no_secret_of_its_command_or_its_output() {
     let text = saved(&project, &output);
     assert!(text.contains("echo {secret:TOKEN} >f") && text.contains("${TOKEN}"), "{text}");
 }
+
+#[test]
+fn facts_that_differ_only_in_a_secret_stay_different() {
+    let config = "machines.db = { run = 'sh {dir}/db', environment.TOKEN = 'marker-marker-one' }";
+    let project = Project::new("facts", config);
+    project.write(
+        "db",
+        r#"sleep 3; echo "protosim: v=$TOKEN"; echo "protosim: v=${TOKEN%one}"; sleep inf"#,
+    );
+    let output = project.run("run --seed 0 --profile calm --trace full");
+    output.exits(exit::OK).lacks("marker");
+    assert_eq!(output.text.matches("db shows v=${TOKEN}").count(), 2, "{}", output.text);
+}

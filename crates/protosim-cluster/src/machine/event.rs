@@ -10,7 +10,7 @@ use std::sync::Arc;
 use protosim_engine::engine::process::{self, identity_of_text};
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::faults::JobFailure;
-use protosim_engine::faults::plan::{CRASH_POINT, REACHED, REPLY, REPORTED, REQUEST};
+use protosim_engine::faults::plan::{CRASH_POINT, REACHED, REPLY, REPORTED, REQUEST, Trigger};
 use protosim_engine::run::{ClientEvent, Description, Finding, FindingKind, Relevance};
 
 use super::output;
@@ -151,6 +151,22 @@ pub enum Event {
     Aborted(String),
 }
 
+/// Lets a trigger whose text contains a secret match its event, whose text is redacted.
+pub(crate) fn aim_at_redacted(trigger: &mut Trigger, secrets: &Secrets) {
+    if matches!(trigger.kind.as_deref(), Some(CRASH_POINT | REQUEST | REPLY))
+        && let Some(text) = &trigger.text
+    {
+        trigger.identity.get_or_insert_with(|| identity_of_redacted(&secrets.redacted(text)));
+    }
+}
+
+/// `${NAME}` counts as `NAME`, because the names of some round trips keep only the words.
+fn identity_of_redacted(text: &str) -> u64 {
+    let Some((before, rest)) = text.split_once("${") else { return identity_of_text(text) };
+    let names = rest.split("${").map(|part| part.replacen('}', "", 1));
+    identity_of_text(&names.fold(before.to_owned(), |text, part| text + &part))
+}
+
 /// A request to a mock.
 #[derive(Clone, Debug)]
 pub struct HttpRequest {
@@ -221,14 +237,14 @@ impl Event {
             | Self::Damaged(text)
             | Self::Noted(text)
             | Self::Mark { name: text, .. }
+            | Self::Shown(text, _)
             | Self::Aborted(text) => secrets.redact(text),
             // These were redacted where they arose, because other state has the same text.
             Self::Logged(_)
             | Self::CrashPoint(_)
             | Self::Request { .. }
             | Self::Reply { .. }
-            | Self::HttpRequest(_)
-            | Self::Shown(..) => {}
+            | Self::HttpRequest(_) => {}
             // Workloads read these, so reports redact them when they turn them into text.
             Self::Invoked { .. }
             | Self::Returned(Answer::Ok(_))
@@ -379,12 +395,12 @@ impl process::Event for Event {
         if let Self::Reached(place) = self {
             return Some(identity_of_text(place));
         }
-        if let Self::CrashPoint(text)
-        | Self::Reported { text, .. }
-        | Self::Request { text, .. }
-        | Self::Reply { text, .. } = self
-        {
+        if let Self::Reported { text, .. } = self {
             return Some(identity_of_text(text));
+        }
+        if let Self::CrashPoint(text) | Self::Request { text, .. } | Self::Reply { text, .. } = self
+        {
+            return Some(identity_of_redacted(text));
         }
         None
     }

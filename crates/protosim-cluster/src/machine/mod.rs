@@ -25,6 +25,7 @@ mod supervisor;
 pub use self::agent::{Agent, ClientSettings, Counters, Machine, Work};
 pub(crate) use self::assertions::is_assertion_mark;
 pub(crate) use self::event::KINDS as EVENT_KINDS;
+pub(crate) use self::event::aim_at_redacted;
 pub use self::event::{
     DAMAGED, Event, HTTP_REQUEST, HttpRequest, JOB_STARTED, UNSYNCED, Violation, WORK_ARRIVED,
 };

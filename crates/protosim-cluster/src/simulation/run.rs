@@ -28,8 +28,10 @@ use super::{held, observer_set};
 use crate::accounts::Accounts;
 use crate::circumstance::{clock_offset, uptime_offset};
 use crate::cluster::Cluster;
+use crate::config::Secrets;
 use crate::hidden_files;
 use crate::history::Operation;
+use crate::machine::aim_at_redacted;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
 use crate::round_trips::awaited_by;
 use crate::scenario::{self, Programs, Scenario, Section};
@@ -133,8 +135,7 @@ impl Simulation {
     ) -> Self {
         let accounts = booted.accounts(host);
         let setup = world_setup(scenario, controls);
-        let failpoints: BTreeSet<_> =
-            scenario.steps.iter().flat_map(scenario::failpoints).collect();
+        let failpoints = BTreeSet::from_iter(scenario.steps.iter().flat_map(scenario::failpoints));
         let has_round_trips = scenario.steps.iter().any(|step| awaited_by(step).is_some());
         let round_trips = if has_round_trips { booted.round_trips() } else { None };
         let Booted { mut nodes, age, notes, traffic, failure, .. } = booted;
@@ -186,7 +187,8 @@ impl Simulation {
         let blueprint = Blueprint { nodes: RefCell::new(nodes.into_iter().map(Some).collect()) };
         let mut world = World::new(blueprint, setup, scenario.seed, RunObserver { monitor, watch });
         run::prepare(scenario, &mut world, controls);
-        let mut driver = Driver::new(scenario, cluster, &mut world, u32::MAX, until);
+        let aimed = with_aimed_triggers(scenario, &cluster.config.secrets);
+        let mut driver = Driver::new(&aimed, cluster, &mut world, u32::MAX, until);
         let phases = Phases::begin(&mut driver, cluster);
 
         let mut run = Self {
@@ -517,3 +519,14 @@ impl fmt::Display for SimulationError {
 }
 
 impl std::error::Error for SimulationError {}
+
+/// The scenario as the driver needs it, whose triggers wait for redacted events.
+fn with_aimed_triggers(scenario: &Scenario, secrets: &Secrets) -> Scenario {
+    let mut aimed = scenario.clone();
+    for step in &mut aimed.steps {
+        for trigger in step.on.iter_mut().chain(step.lasts.trigger_mut()) {
+            aim_at_redacted(trigger, secrets);
+        }
+    }
+    aimed
+}

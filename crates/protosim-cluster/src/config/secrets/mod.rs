@@ -23,11 +23,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde_json::Value;
 
 use self::patterns::{Pattern, Patterns};
 use self::unescape::{Unescaped, unescape};
+use crate::pool::lock;
 
 /// Shorter values, such as `1` or `true`, occur in any output by chance.
 const MIN_VALUE: usize = 6;
@@ -51,6 +53,9 @@ pub struct Secrets {
     values: BTreeMap<String, String>,
     /// The files of the host that hold secrets, without symbolic links in their paths.
     files: BTreeSet<PathBuf>,
+    /// The number of each text that has got an [alias](Self::alias).
+    #[expect(clippy::disallowed_types, reason = "reports share the numbers, and no run sees them")]
+    aliases: Arc<std::sync::Mutex<BTreeMap<String, usize>>>,
 }
 
 impl Secrets {
@@ -148,20 +153,35 @@ impl Secrets {
         self.replace(text, |_, variable| format!("${{{variable}}}"))
     }
 
-    /// Redacts all strings in a JSON value, including its keys.
+    /// Redacts all strings in a value of a history, including its keys. Strings that differ still
+    /// differ afterwards, so that a checker gives the saved history the verdict of the real one.
     pub fn redact_json(&self, value: &mut Value) {
+        let distinct = |text: &str| {
+            self.replace(text, |secret, variable| self.alias(secret, variable)).into_owned()
+        };
         match value {
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
-            Value::String(text) => self.redact(text),
+            Value::String(text) => *text = distinct(text),
             Value::Array(items) => items.iter_mut().for_each(|item| self.redact_json(item)),
             Value::Object(fields) => {
-                for (mut name, mut field) in std::mem::take(fields) {
-                    self.redact(&mut name);
+                for (name, mut field) in std::mem::take(fields) {
                     self.redact_json(&mut field);
-                    fields.insert(name, field);
+                    fields.insert(distinct(&name), field);
                 }
             }
         }
+    }
+
+    /// A placeholder that no other text gets: `${NAME}` for the value of the variable, and a
+    /// numbered one such as `${NAME#1}` for a part or another spelling. A hash instead of the
+    /// number would give a weak password away.
+    fn alias(&self, secret: &str, variable: &str) -> String {
+        if self.values.get(variable).is_some_and(|value| value == secret) {
+            return format!("${{{variable}}}");
+        }
+        let mut aliases = lock(&self.aliases);
+        let next = aliases.len() + 1;
+        format!("${{{variable}#{}}}", aliases.entry(secret.to_owned()).or_insert(next))
     }
 
     /// Like [`Self::redacted`], for the data of a packet. It need not be text, and a secret may

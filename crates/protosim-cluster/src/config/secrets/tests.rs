@@ -175,3 +175,19 @@ fn each_fragment_of_a_large_file_is_hidden() {
 fn password_that_is_mostly_quotes_and_backslashes_is_hidden() {
     assert_eq!(password(r#"q"\'z\7"#).redacted(r#"got q\"\\\'z\\7."#), "got ${P}.");
 }
+
+#[test]
+fn values_of_a_history_stay_distinct_or_equal() {
+    let mut secrets = password("kqzvwxjhgfdsplmnbtr");
+    secrets.add_credential("P", "of another service");
+    let mut value = serde_json::json!([
+        "kqzvwxjhgfdsplmnbtr",
+        "of another service",
+        "of+another+service",
+        {"kqzvwxjhgfds": 1, "qzvwxjhgfdsp": "of another service"},
+    ]);
+    secrets.redact_json(&mut value);
+    let redacted =
+        serde_json::json!(["${P}", "${P#1}", "${P#2}", {"${P#3}": 1, "${P#4}": "${P#1}"}]);
+    assert_eq!(value, redacted);
+}

@@ -26,16 +26,18 @@ const DISK_ERRORS: [&str; 2] = ["no space left on device", "input/output error"]
 impl Supervisor {
     /// Takes a line that a program has printed at `now`, on the machine's monotonic clock.
     ///
-    /// The user's patterns see the line as it was `printed`. All that is kept lacks its secrets.
+    /// The user's patterns and invariants see the line as it was `printed`. Logs lack its secrets.
     pub(crate) fn on_line(&mut self, now: u64, job: Job, printed: &str) {
-        let line = self.config.secrets.redacted(printed).into_owned();
-        if let Some((name, value)) = line.strip_prefix(FACT).and_then(|fact| fact.split_once('=')) {
+        if let Some((name, value)) =
+            printed.strip_prefix(FACT).and_then(|fact| fact.split_once('='))
+        {
             self.on_fact(job, name, value);
             return;
         }
-        if line == HARNESS_LINE {
+        if printed == HARNESS_LINE {
             return;
         }
+        let line = self.config.secrets.redacted(printed).into_owned();
 
         // A line may arrive after its program was killed.
         let mut purpose = None;
