@@ -99,6 +99,16 @@ fn test_command_hides_an_escaped_password_and_gets_its_argument_back() {
 }
 
 #[test]
+fn saved_command_keeps_a_path_that_contains_a_password() {
+    let project = Project::empty("project");
+    project.write("integration.sh", "exit 1");
+    let options = "--jobs 1 --seeds 0..1 --shrink-limit 0s --out out";
+    let command = format!("DB_PASSWORD=integration $PROTOSIM test {options} -- sh integration.sh");
+    project.shell(&command).exits(exit::SAFETY);
+    project.run("replay out").exits(exit::SAFETY);
+}
+
+#[test]
 fn crash_saves_no_secret_of_its_command_or_its_output() {
     let project = Project::empty("files");
     project.write("f", "old\n");

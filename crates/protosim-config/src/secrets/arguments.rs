@@ -3,6 +3,8 @@
 //! The shell has already expanded `--token $TOKEN` when protosim sees the command. The saved command
 //! has `--token {secret:TOKEN}`, and gets the value back from the environment when it is replayed.
 
+use std::path::Path;
+
 use protosim_diagnostic::Diagnostic;
 
 use super::credentials;
@@ -14,6 +16,10 @@ const START: &str = "{secret:";
 /// Replaces the credentials of this process's environment in a word by placeholders.
 #[must_use]
 pub fn conceal(word: &str) -> String {
+    // With the password `integration`, `tests/integration` is still the name of a directory.
+    if Path::new(word).exists() {
+        return word.to_owned();
+    }
     conceal_with(word, &HostEnvironment::inherited_variables())
 }
 
@@ -75,8 +81,10 @@ pub(super) fn reveal_with(word: &str, environment: &Environment) -> Result<Strin
             Diagnostic::new(format!("the command needs a secret from the variable {name}"))
                 .hint(format!("export {name}, because its value was not saved"))
         })?;
-        let found = credentials::in_variable(name, value);
-        revealed += found.first().map_or(&**value, |credential| credential.value);
+        let found = credentials::in_variable(name, value).first().map(|first| first.value);
+        // On this computer, the URL may have a password that is too short or too common to hide.
+        let in_url = || credentials::password_of_url(value.split_once("://")?.1);
+        revealed += found.or_else(in_url).unwrap_or(value);
         rest = after;
     }
     Ok(revealed + rest)

@@ -1,7 +1,7 @@
 //! Recognizes passwords, tokens and keys by their names, their place in a URL, or their form.
 //!
-//! The rules err towards hiding. A setting that is hidden by mistake only makes a report less
-//! readable, because no verdict depends on the hidden text.
+//! The rules err towards hiding, because a setting that is hidden by mistake only makes a report
+//! less readable.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,6 +28,12 @@ const KINDS_OF_KEYS: &str = "access api encryption license master private signin
 const DESCRIPTIONS: &str = "algorithm dir directory enabled encryption endpoint expiry file header \
     issuer length lifetime method mode name path policy prefix timeout ttl type uri url user \
     username";
+
+/// A name that ends with one of these words names an ordinary setting, as `LOG_LEVEL` does.
+const SETTINGS: &str = "backend bucket bytes concurrency count database db delay driver engine env \
+    environment exchange format host hostname interval level limit log max min mode ms name \
+    namespace profile queue role schema seconds service size stage table timeout topic ttl type \
+    user username";
 
 /// The defaults of images and tutorials. They are ordinary words in logs and commands, and hiding
 /// those words would only show which of them is the password.
@@ -126,7 +132,7 @@ pub(super) fn in_text(text: &str) -> Vec<Credential<'_>> {
 }
 
 /// The password in what follows the `://` of a URL.
-fn password_of_url(rest: &str) -> Option<&str> {
+pub(super) fn password_of_url(rest: &str) -> Option<&str> {
     let (account, _) = rest.split_whitespace().next()?.rsplit_once('@')?;
     let (user, password) = account.split_once(':')?;
     // In `host:80/users/a@b`, the colon precedes a port.
@@ -179,6 +185,16 @@ fn is_random(word: &str) -> bool {
     let pairs = word.as_bytes().windows(2);
     let changes = pairs.filter(|pair| pair[0].is_ascii_digit() != pair[1].is_ascii_digit()).count();
     word.len() >= RANDOM_LENGTH_MIN && changes >= 3
+}
+
+/// Whether a variable is no secret, wherever it comes from: it has a well-known password, or both
+/// its name and its value are those of a setting, as in `APP_ENV=production` or `TIMEOUT=300000`.
+pub(super) fn is_setting(name: &str, value: &str) -> bool {
+    let is_word = value.chars().all(|each| each.is_ascii_lowercase() || each == '_')
+        || value.chars().all(|each| each.is_ascii_uppercase() || each == '_');
+    let is_plain = is_word && value.len() < RANDOM_LENGTH_MIN || value.parse::<u32>().is_ok();
+    let is_named = words(name).last().is_some_and(|last| has(SETTINGS, last));
+    has(WELL_KNOWN, value) || is_plain && is_named && !is_credential_name(name)
 }
 
 /// Whether a value has symbols that are usual in a password, but not in a name, a list or a URL.

@@ -1,8 +1,8 @@
 //! Decides which values are secrets. [`Secrets`] then hides them in all that is saved.
 //!
-//! A value that comes from outside the project's committed files is secret, whatever its name: it
-//! comes from the environment, `.env` or an `env_file`. A value that is written in a Compose file or
-//! in `protosim.toml` is mostly an ordinary setting, so it is secret only if it is a *credential*.
+//! A value from the environment, `.env` or an `env_file` is secret, unless a Compose service clearly
+//! takes it as a setting. A value that is written in a Compose file or in `protosim.toml` is mostly
+//! an ordinary setting, so it is secret only if it is a *credential*.
 //! `credentials` recognizes those, and `arguments` keeps them out of saved command lines.
 
 mod arguments;
@@ -103,7 +103,7 @@ impl Finder {
     /// Adds the inputs of a Compose service. Some variables may be written in `protosim.toml`.
     pub(crate) fn add_inputs(&mut self, service: &Service, is_written: impl Fn(&str) -> bool) {
         for (name, value) in &service.inputs.variables {
-            if is_written(name) {
+            if is_written(name) || credentials::is_setting(name, value) {
                 self.scan_variable(name, value);
             } else {
                 self.add_input(name, value);

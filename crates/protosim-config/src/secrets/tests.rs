@@ -38,6 +38,24 @@ fn variable_is_a_credential_by_its_name_its_url_or_its_form() {
 }
 
 #[test]
+fn setting_needs_both_the_name_and_the_value_of_one() {
+    for (name, value, is_setting) in [
+        ("APP_ENV", "production", true),
+        ("LOG_LEVEL", "WARNING", true),
+        ("POSTGRES_DB", "shop_test", true),
+        ("TIMEOUT_MS", "300000", true),
+        ("POSTGRES_PASSWORD", "postgres", true),
+        ("POSTGRES_USER", "marker-7Qx81", false),
+        ("DB_HOST", "db.corp.example", false),
+        ("PASSWORD_DB", "swordfish", false),
+        ("LOGIN", "swordfish", false),
+        ("PIN", "300000", false),
+    ] {
+        assert_eq!(credentials::is_setting(name, value), is_setting, "{name}");
+    }
+}
+
+#[test]
 fn credentials_are_found_in_commands_and_files() {
     for text in [
         "redis-server --requirepass marker --port 1",
@@ -79,7 +97,7 @@ fn every_way_into_a_compose_service_is_hidden_and_its_settings_are_not() {
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
     write(".env", "DOT=value-of-dot\nUNUSED=value-of-unused\nREAD_BY_APP_TOKEN=value-of-app");
-    write("service.env", "FILED=value-of-file\nDERIVED=user/${SHELL_TOKEN}");
+    write("service.env", "FILED=value-of-file\nDERIVED=user/${SHELL_TOKEN}\nAPP_ENV=ordinary");
     write("key.txt", "value-of-key\n");
     write(
         "compose.yaml",
@@ -145,6 +163,8 @@ fn saved_argument_gets_its_credentials_back_from_the_environment() {
         assert_eq!(conceal_with(saved, &variables), saved);
         assert_eq!(reveal_with(saved, &variables).unwrap(), word);
     }
+    let local = environment([("URL", "db://me:postgres@db")]);
+    assert_eq!(reveal_with("db://me:{secret:URL}@db", &local).unwrap(), "db://me:postgres@db");
     let error = reveal_with("{secret:TOKEN}", &Environment::new()).unwrap_err();
     assert_eq!(error.message, "the command needs a secret from the variable TOKEN");
 }
