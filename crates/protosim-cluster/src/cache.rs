@@ -137,8 +137,9 @@ pub(crate) fn calm_run(cluster: &Cluster) -> Option<CalmRun> {
 
 pub(crate) fn save_calm_run(cluster: &Cluster, calm: &CalmRun) {
     // Experiments need the processes of their run, and recorded traffic may have secrets.
-    let Config { command, secrets, .. } = &*cluster.config;
-    if cluster.experiments().is_some() || command.is_some() || !secrets.is_empty() {
+    let config = &cluster.config;
+    let has_secret = config.command.is_some() || config.has_transient_secret(&config.flags);
+    if cluster.experiments().is_some() || has_secret {
         return;
     }
     let has_passed = calm.verdict == Verdict::Pass;

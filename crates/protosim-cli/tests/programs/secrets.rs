@@ -99,6 +99,22 @@ fn test_command_hides_an_escaped_password_and_gets_its_argument_back() {
 }
 
 #[test]
+fn cache_takes_secrets_from_files_but_not_from_the_environment() {
+    let project = Project::new(
+        "cached",
+        "faults.mix = 'application'\n\
+         machines.db = { run = 'sleep inf', environment.DB_PASSWORD = 'marker-file' }",
+    );
+    let is_cached = |variables: &str| {
+        let sweep = project.shell(&format!("{variables} $PROTOSIM sweep --jobs 1 --seeds 0..1"));
+        assert!(sweep.text.contains("1 passed"), "{}", sweep.text);
+        project.directory.join("target/cache/protosim/calm-runs").exists()
+    };
+    assert!(!is_cached("TOKEN=marker-file"));
+    assert!(is_cached(""));
+}
+
+#[test]
 fn saved_command_keeps_a_path_that_contains_a_password() {
     let project = Project::empty("project");
     project.write("integration.sh", "exit 1");

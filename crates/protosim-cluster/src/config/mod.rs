@@ -215,8 +215,7 @@ impl Config {
         self.host.saves_starts = !flags.is_cold;
         self.host.files_limit =
             protosim_linux::files_limit(flags.jobs).map_err(|error| error.to_string())?;
-        // A cached boot has the memory of its programs.
-        if flags.caches_boots && self.secrets.is_empty() {
+        if flags.caches_boots && !self.has_transient_secret(&flags) {
             match protosim_containers::cache::open() {
                 Ok(cache) => {
                     // Recording adds about a quarter to a boot, and playing it back takes a third.
@@ -242,6 +241,14 @@ impl Config {
         for machine in &mut self.machines {
             Arc::make_mut(machine).secrets = Arc::clone(&self.secrets);
         }
+    }
+
+    /// Whether a secret comes from the environment or the command line, and so must stay out of the
+    /// cache. All others are in the user's files already, and the cache is as private as those.
+    pub(crate) fn has_transient_secret(&self, flags: &Flags) -> bool {
+        let has_secret = |text: &str| self.secrets.redacted(text) != text;
+        flags.parameters.iter().any(|(_, value)| has_secret(value))
+            || std::env::vars_os().any(|(_, value)| has_secret(&value.to_string_lossy()))
     }
 
     /// Hides the secrets in a text that may be stored.

@@ -262,7 +262,11 @@ impl Supervisor {
         let core = if self.config.secrets.is_empty() {
             format!("To debug it, run `gdb {program} core` in the failure's directory.")
         } else {
-            format!("To debug it, replay with `--at violation --gdb {}`.", self.config.name)
+            format!(
+                "There is no core dump, because it could contain secrets. To debug the crash, \
+                 replay it with `--at violation --gdb {}`.",
+                self.config.name
+            )
         };
         let program = file_name(&program);
         // Prefer the configured name, such as that of a script, to that of its interpreter.
