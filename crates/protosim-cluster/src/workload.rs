@@ -167,6 +167,11 @@ pub trait Workload: Debug + Send + Sync {
         None
     }
 
+    /// What the report of a failure should say if a server has restarted without a power loss.
+    fn restart_advice(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Follows one piece of work through a run that has ended, for a user who checks the test.
     fn example(&self, world: &World) -> Vec<Part> {
         Vec::new()

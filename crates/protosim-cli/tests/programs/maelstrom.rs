@@ -254,6 +254,23 @@ fn killed_node_gets_its_backlog_but_only_a_power_loss_repeats_the_topology() {
 }
 
 #[test]
+fn failure_after_a_kill_says_that_the_topology_is_not_repeated() {
+    let script = r#"while read -r line; do
+        field() { expr "$line" : ".*\"$1\":\"\{0,1\}\([a-z0-9]*\)"; }
+        case $(field type) in init) ;; topology) known=1 ;; *) test "$known" || exit 1 ;; esac
+        body="\"type\":\"$(field type)_ok\",\"in_reply_to\":$(field msg_id),\"messages\":[]"
+        echo "{\"src\":\"n0\",\"dest\":\"$(field src)\",\"body\":{$body}}"
+    done"#;
+    let project = with_script("forgetful", script);
+    let steps = r#"{"at": "1s", "do": {"kill": {"node": "n0"}}, "for": "1s"},
+        {"at": "3s", "do": {"request": {"from": "c0", "operation": "read {} from n0"}}}"#;
+    project.write("steps.json", format!(r#"{{"format": 1, "steps": [{steps}]}}"#));
+    project
+        .run("maelstrom -w broadcast --bin node --node-count 1 run steps.json")
+        .has(exit::CRASH, &["no second `topology`", "`node_ids`"]);
+}
+
+#[test]
 fn mistakes_in_the_protocol_are_named() {
     let reply = |dest: &str, body: &str| {
         format!(

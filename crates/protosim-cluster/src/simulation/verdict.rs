@@ -217,6 +217,10 @@ fn add_context(finding: &mut Finding, world: &mut World, scenario: &Scenario, ha
         let quoted = if has_output { message.to_string() } else { String::new() };
         message.push(notes.transcript.timeline(&cluster.config, finding.at, &quoted));
     }
+    if !record.outages.stops.is_empty() && !has_lost_power {
+        let advice = cluster.workloads.iter().filter_map(|workload| workload.restart_advice());
+        message.extend(advice.map(Part::prose));
+    }
     let hint = scenario.cluster.date.unwrap_or_default().hint(&message.to_string());
     message.extend(hint.map(Part::prose));
 }

@@ -24,7 +24,7 @@ use protosim_kernel::Packet;
 
 use super::call::Call;
 use super::client::Client;
-use super::options::{SERVICES, Test};
+use super::options::{SERVICES, Test, WorkloadName};
 use super::relay::Relay;
 use super::services::Services;
 use super::statistics::Statistics;
@@ -120,6 +120,13 @@ impl Workload for Maelstrom {
 
     fn may_explore(&self, config: &Config, _: FaultKind, node: NodeIndex) -> bool {
         !config.machines[node.index()].is_reliable
+    }
+
+    fn restart_advice(&self) -> Option<&'static str> {
+        (self.test.options.workload == WorkloadName::Broadcast).then_some(
+            "As in Maelstrom, a node that was killed gets no second `topology` message. It must \
+             save its neighbors in a file, or use the `node_ids` of `init`.",
+        )
     }
 
     fn coordinator(self: Arc<Self>, _: &Scenario) -> Box<dyn Coordinator> {

@@ -26,9 +26,6 @@ const INTRODUCER: &str = "c100";
 /// How many messages wait for a node that was killed. This is Maelstrom's `max-queue-size`.
 const BACKLOG_MAX: usize = 10;
 
-const WITHOUT_TOPOLOGY: &str = "restarts without a `topology` message, as in Maelstrom, so it must \
-    save its neighbors in a file, or use the `node_ids` of `init`";
-
 /// A message that the node has not received yet.
 #[derive(Clone, Debug)]
 struct Waiting {
@@ -134,11 +131,8 @@ impl Relay {
     }
 
     /// The program has started as `job`, or has ended.
-    fn begin(&mut self, machine: &mut Machine, job: Option<Job>) {
+    fn begin(&mut self, machine: &Machine, job: Option<Job>) {
         let is_broadcast = self.test.options.workload == WorkloadName::Broadcast;
-        if job.is_some() && is_broadcast && self.is_introduced {
-            machine.emit(Event::Noted(WITHOUT_TOPOLOGY.to_owned()));
-        }
         let name = &machine.supervisor.config.name;
         self.waiting.truncate(BACKLOG_MAX);
         *self = Self {
