@@ -36,6 +36,17 @@ fn a_client_keeps_its_lock_under_a_new_process_number() {
 }
 
 #[test]
+fn a_crash_does_not_let_later_processes_share_their_locks() {
+    let after_crash = |calls: &[&str]| events(&[&["0 acquire nil -> ?"], calls].concat());
+    let lock = ["--model", "lock"];
+    expect(&after_crash(&["1 acquire nil", "2 release nil"]), &lock, 11, &[]);
+    let refused = ["1 acquire nil", "2 release nil -> false", "1 release nil"];
+    expect(&after_crash(&refused), &lock, 0, &[]);
+    // The first acquire takes effect late, and process 1 is the successor of process 0.
+    expect(&after_crash(&["1 acquire nil", "1 release nil", "1 release nil"]), &lock, 0, &[]);
+}
+
+#[test]
 fn only_the_format_of_operations_defines_a_holder() {
     let stolen = events(&["0 acquire nil", "1 release nil"]);
     expect(&stolen, &[], 20, &["With --model mutex, the history passes", "With --model lock"]);

@@ -12,7 +12,7 @@ use crate::read::records::functions::Verb;
 use crate::read::records::record::Outcome;
 use crate::workloads::Text;
 use crate::{Lock, LockInput};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) fn read(context: &mut Context<'_>) -> Result<Content, ReadError> {
     let file = context.file;
@@ -27,16 +27,17 @@ pub(crate) fn read(context: &mut Context<'_>) -> Result<Content, ReadError> {
         }
     };
     let restarted = if has_holders && !has_names { restarted(file) } else { Vec::new() };
-    if !restarted.is_empty() {
+    let shared = handovers(context, &restarted);
+    if !shared.is_empty() {
         context.note(
-            "a client gets a new process number after an unknown outcome, so processes that end \
-             with one, and those that begin later, count as the one holder `restarted`",
+            "a client gets a new process number after an unknown outcome, so a process that begins \
+             later may release its lock. The holder of such a lock is called `restarted`",
         );
     }
     let history = convert(context, &|context, call| {
         let holder = match context.tape.present(call.input) {
             Some(name) => context.names.value_text(name),
-            None if restarted.binary_search(&call.session).is_ok() => Text::from("restarted"),
+            None if shared.contains(&call.line) => Text::from("restarted"),
             None => Text::from(&*file.processes.name(call.session)),
         };
         let input = if call.verb == Verb::Acquire {
@@ -51,6 +52,41 @@ pub(crate) fn read(context: &mut Context<'_>) -> Result<Content, ReadError> {
     })?;
     let model = if has_holders { Lock::default() } else { Lock::without_holders() };
     Ok(Content::Object(Object::Lock(model), history))
+}
+
+/// The lines of the operations with which a lock may pass from a process to its successor.
+///
+/// A process that acquires a lock and then releases it, or that ends without a crash, was the only
+/// holder in that time. An operation that was refused passes nothing on.
+fn handovers(context: &mut Context<'_>, restarted: &[u64]) -> BTreeSet<u64> {
+    let (tape, file) = (context.tape, context.file);
+    let is_restarted = |call: &&Call| restarted.binary_search(&call.session).is_ok();
+    let mut calls: Vec<&Call> = file.calls.iter().filter(is_restarted).collect();
+    calls.sort_by_key(|call| call.call);
+    let (mut shared, mut crashed) = (BTreeSet::new(), BTreeSet::new());
+    // For each session and lock, the line of its last operation if that acquired the lock.
+    let mut held = BTreeMap::new();
+    for call in calls {
+        if call.outcome == Outcome::Unknown {
+            crashed.insert(call.session);
+        }
+        if call.outcome == Outcome::Failed || tape.bool(call.result().flatten()) == Some(false) {
+            continue;
+        }
+        let lock = (call.session, context.names.key(call.key));
+        match held.remove(&lock) {
+            Some(_) if call.verb == Verb::Release && call.is_ok() => continue,
+            acquired => shared.extend(acquired),
+        }
+        if call.verb == Verb::Acquire && call.is_ok() {
+            held.insert(lock, call.line);
+        } else {
+            shared.insert(call.line);
+        }
+    }
+    let is_crashed = |((session, _), _): &(_, u64)| crashed.contains(session);
+    shared.extend(held.into_iter().filter(is_crashed).map(|(_, line)| line));
+    shared
 }
 
 /// The sorted sessions that may belong to one client. Jepsen retires a process whose operation has
