@@ -14,6 +14,9 @@ enum Model {
     Queue,
     Set,
     Transactions,
+    Counter,
+    Lock,
+    Bank,
 }
 
 #[derive(Clone, Debug)]
@@ -69,7 +72,14 @@ fn history(
 ) -> Vec<Operation> {
     let (mut written, mut taken, mut history) = (Vec::<Value>::new(), 0, Vec::new());
     for number in 0..OPERATIONS {
-        let is_write = written.len() <= taken || draw.below(2) == 0;
+        let is_write = match model {
+            Model::Store | Model::Queue | Model::Set | Model::Transactions => {
+                written.len() <= taken || draw.below(2) == 0
+            }
+            // The first read shows the first total, or the first balances.
+            Model::Counter | Model::Bank => number > 0 && draw.below(2) == 0,
+            Model::Lock => written.len() <= taken || is_faulty && draw.below(3) == 0,
+        };
         let outcome = match draw.below(10) {
             0 if number > 0 => "fail",
             1 if number > 0 && is_write => "info",
@@ -92,13 +102,22 @@ fn history(
             (Model::Transactions, false) => {
                 ("txn", json!([["r", key, null]]), Some(json!([["r", key, seen]])))
             }
+            (Model::Counter, true) => ("increment", json!(3), None),
+            (Model::Counter, false) => ("read", Value::Null, Some(json!(3 * seen.len()))),
+            (Model::Lock, true) => ("acquire", value(number), None),
+            (Model::Lock, false) => ("release", written[taken].clone(), None),
+            (Model::Bank, true) => ("transfer", json!({"from": "a", "to": "b", "amount": 1}), None),
+            (Model::Bank, false) => {
+                ("read", Value::Null, Some(json!({"a": 100 - seen.len(), "b": seen.len()})))
+            }
         };
-        taken += usize::from(function == "dequeue" && outcome == "ok");
+        taken += usize::from(matches!(function, "dequeue" | "release") && outcome == "ok");
         if is_write && outcome != "fail" {
             written.push(value(number));
         }
         // An operation overlaps its neighbours, but not the next one of its client.
-        let moment = start + 100 * (number + 2);
+        let is_apart = number == 0 && matches!(model, Model::Counter | Model::Bank);
+        let moment = start + if is_apart { 100 } else { 100 * (number + 2) };
         let times = [moment - 15 * draw.below(6) - 1, moment + 15 * draw.below(6) + 2]
             .map(|time| time * OPERATIONS + number);
         let (process, key) = (number % CLIENTS, key.to_owned());
@@ -283,4 +302,19 @@ fn a_set_keeps_its_verdict_and_evidence() {
 #[test]
 fn transactions_keep_their_verdict_and_evidence() {
     keeps_its_verdict_and_evidence(Model::Transactions);
+}
+
+#[test]
+fn a_counter_keeps_its_verdict_and_evidence() {
+    keeps_its_verdict_and_evidence(Model::Counter);
+}
+
+#[test]
+fn a_lock_keeps_its_verdict_and_evidence() {
+    keeps_its_verdict_and_evidence(Model::Lock);
+}
+
+#[test]
+fn a_bank_keeps_its_verdict_and_evidence() {
+    keeps_its_verdict_and_evidence(Model::Bank);
 }
