@@ -146,7 +146,7 @@ fn a_value_that_no_transaction_wrote_is_assumed_only_at_first() {
     expect(&early, &[], 0, &["Assumed\n    the first reads show what was there before: k = 42"]);
     expect(&early, &["--initial", "absent"], 11, &["no transaction wrote 42 to k"]);
     expect(&late, &[], 11, &["use --initial"]);
-    expect(&late, &["--level", "serializable"], 0, &["what was there before: k = 42"]);
+    expect(&late, &["--level", "serializable"], 20, &["the unwritten value in line 2"]);
     expect(&late, &["--level", "serializable", "--initial", "absent"], 11, &["unwritten-read"]);
 }
 

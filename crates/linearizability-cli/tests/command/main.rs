@@ -10,6 +10,7 @@ mod inputs;
 mod jepsen;
 mod limits;
 mod readings;
+mod results;
 mod types;
 mod workloads;
 

@@ -145,6 +145,32 @@ fn a_read_before_the_only_write_of_its_value_may_be_an_anomaly_or_a_leftover() {
 }
 
 #[test]
+fn an_unwritten_value_that_no_early_read_shows_may_be_invented() {
+    let level = ["--level", "serializable"];
+    for [write, read] in [
+        ["0 txn [[:w :a 10]]", "1 txn [[:r :a nil]] -> [[:r :a 99]]"],
+        ["0 write 10", "1 read nil -> 99"],
+    ] {
+        let late = events(&[write, read]);
+        expect(&late, &[], 11, &[]);
+        expect(&late, &level, 20, &["the unwritten value in line 3", "With --initial absent"]);
+        expect(&late, &[&level[..], &["--initial", "absent"]].concat(), 11, &[]);
+        expect(&late, &[&level[..], &["--assume", "any-first-value"]].concat(), 0, &[]);
+        expect(&events(&[read, write, read]), &level, 0, &[]);
+    }
+}
+
+#[test]
+fn a_counter_that_converges_may_start_with_the_total_of_an_early_read() {
+    let history = |last| events(&["1 read nil -> 100", "0 add 1", last]);
+    let model = ["--model", "eventual-counter"];
+    let leftover = history("1 read nil -> 101");
+    expect(&leftover, &model, 20, &["With --assume any-first-value, the history passes"]);
+    expect(&leftover, &[&model[..], &["--assume", "any-first-value"]].concat(), 0, &[]);
+    expect(&history("1 read nil -> 100"), &model, 11, &[]);
+}
+
+#[test]
 fn the_value_of_a_failed_cas_may_be_a_leftover() {
     let history = |write| events(&[write, "1 read nil -> 3"]).replacen(":ok", ":fail", 1);
     expect(&history("0 cas [1 3]"), &[], 20, &["the failed cas in line 2", "--initial absent"]);

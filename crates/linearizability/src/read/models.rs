@@ -4,6 +4,7 @@
 pub(crate) mod context;
 pub(crate) mod counter;
 pub(crate) mod custom;
+mod first_values;
 pub(crate) mod interpret;
 pub(crate) mod lock;
 pub(crate) mod logs;

@@ -3,6 +3,7 @@
 use super::call::{Call, Calls};
 use super::events::of_events;
 use super::operations::of_operations;
+use crate::hash::Map;
 use crate::read::error::{ReadError, ReadErrorKind};
 use crate::read::options::{ReadOptions, Stop};
 use crate::read::records::functions::{Functions, Verb};
@@ -12,7 +13,7 @@ use crate::read::records::outcome::Outcomes;
 use crate::read::records::roots::{self, Format, Root};
 use crate::read::values::parser::Language;
 use crate::read::values::spelling::are_equal;
-use crate::read::values::tape::Tape;
+use crate::read::values::tape::{Node, Tape};
 
 /// The number of lines of a text.
 pub fn lines(text: &str) -> u64 {
@@ -82,10 +83,8 @@ pub(crate) fn load(
     if calls.calls.is_empty() {
         return Err(ReadError::no_operations());
     }
-    for call in &mut calls.calls {
-        call.verb = functions.verb(call.function);
-        end_by_result(&tape, call, &mut outcomes);
-    }
+    calls.calls.iter_mut().for_each(|call| call.verb = functions.verb(call.function));
+    end_by_results(&tape, &mut calls.calls, &mut outcomes);
     calls.open_fields = outcomes.open;
     Ok((tape, calls))
 }
@@ -139,14 +138,32 @@ fn of_roots(
     Ok(calls)
 }
 
-/// Lets the result of a write give its outcome, as in `"result":"timeout"`, unless a field does.
-fn end_by_result(tape: &Tape, call: &mut Call, outcomes: &mut Outcomes<'_>) {
-    if matches!(call.verb, Verb::Write | Verb::Append | Verb::Enqueue | Verb::Push)
-        && call.is_ok()
-        && !call.is_stated
-        && let Some(result) = tape.present(call.output.or(call.answer))
-        && !are_equal(tape, call.input, Some(result))
-    {
-        call.outcome = outcomes.of_result(result, call.end_line);
+/// Lets the result of a change give its outcome, as in `"result":"timeout"`, unless a field does.
+fn end_by_results(tape: &Tape, calls: &mut [Call], outcomes: &mut Outcomes<'_>) {
+    let mut written: Option<Map<_, ()>> = None;
+    for index in 0..calls.len() {
+        let Some(result) = outcome_in_result(tape, &calls[index]) else { continue };
+        let line = calls[index].end_line;
+        // A write may return the value that it replaced, and that may be a word such as `pending`.
+        let is_written = || {
+            let inputs = calls.iter().filter_map(|call| tape.atom(call.input?));
+            let written = written.get_or_insert_with(|| inputs.map(|atom| (atom, ())).collect());
+            tape.atom(result).is_some_and(|atom| written.contains_key(&atom))
+        };
+        calls[index].outcome = outcomes.of_result(result, line, is_written);
     }
+}
+
+/// The result of a change, if it may say how the change ended.
+fn outcome_in_result(tape: &Tape, call: &Call) -> Option<Node> {
+    use Verb::{Acquire, Add, Cas, Delete, Release, Remove};
+    use Verb::{Append, Broadcast, Decrease, Enqueue, Increase, Push, Send, Transfer, Write};
+    let result = tape.present(call.output.or(call.answer));
+    let result = result.filter(|_| call.is_ok() && !call.is_stated)?;
+    let is_write = matches!(call.verb, Write | Append | Enqueue | Push | Send | Broadcast);
+    let is_payment = matches!(call.verb, Increase | Decrease | Transfer);
+    // The models define what a boolean means for these functions.
+    let has_answer = matches!(call.verb, Cas | Delete | Add | Remove | Acquire | Release);
+    let is_change = is_write || is_payment || has_answer && tape.bool(Some(result)).is_none();
+    (is_change && !are_equal(tape, call.input, Some(result))).then_some(result)
 }

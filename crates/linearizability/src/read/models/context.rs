@@ -137,6 +137,11 @@ pub(crate) fn missing_value() -> ReadErrorKind {
     ReadErrorKind::invalid("missing field `value`", "Add the value of the operation.")
 }
 
+pub(crate) fn missing_output() -> ReadErrorKind {
+    let remedy = "Add the value that was read. If there was none, it is null.";
+    ReadErrorKind::invalid("missing field `output`", remedy)
+}
+
 /// The error for a function that the model lacks. `known` says which ones it has.
 pub(crate) fn foreign(verb: Verb, known: &str) -> ReadErrorKind {
     let remedy = format!("Here, {known}. Use --model to select another model.");

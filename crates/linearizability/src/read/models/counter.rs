@@ -1,6 +1,6 @@
 //! Linearizable counters, and their first totals.
 
-use super::context::{Context, foreign};
+use super::context::{Context, foreign, missing_output};
 use super::objects::convert;
 use crate::read::calls::call::Call;
 use crate::read::content::{Content, Objects};
@@ -9,6 +9,7 @@ use crate::read::object::{Action, Object, ObjectOperation, ObjectOutput};
 use crate::read::options::{Assumption, Initial};
 use crate::read::questions::Topic;
 use crate::read::records::functions::Verb;
+use crate::read::values::tape::Node;
 use crate::{Counter, CounterInput};
 
 /// The amount by which a call changes a counter. Without a value, that is one.
@@ -18,6 +19,14 @@ pub(crate) fn amount(context: &mut Context<'_>, call: &Call) -> Result<i64, Read
     }
     let amount = if context.tape.is_nil(call.input) { 1 } else { context.number(call.input)? };
     Ok(if call.verb == Verb::Decrease { amount.saturating_neg() } else { amount })
+}
+
+/// The total that a read returned. A counter without a value is 0.
+pub(crate) fn total(context: &mut Context<'_>, output: Option<Node>) -> Result<i64, ReadErrorKind> {
+    if output.is_none() && !context.file.has_events {
+        return Err(missing_output());
+    }
+    if context.tape.is_nil(output) { Ok(0) } else { context.number(output) }
 }
 
 /// The first total that the caller states.
@@ -58,7 +67,7 @@ pub(crate) fn read(context: &mut Context<'_>) -> Result<Content, ReadError> {
             (CounterInput::Read, None) if file.has_events => {
                 context.is_nil_absent(call).then_some(0)
             }
-            (CounterInput::Read, Some(_)) => Some(context.number(output)?),
+            (CounterInput::Read, _) => Some(total(context, output)?),
             _ if has_totals && is_number(output) => Some(context.number(output)?),
             _ => None,
         };

@@ -121,6 +121,8 @@ fn settle(
             file.calls.iter_mut().for_each(|call| prepare::split_key(tape, call));
         }
         prepare::settle_outputs(tape, &mut file.calls);
+    } else if options.model != Some(ModelName::Log) {
+        prepare::take_values_as_outputs(tape, &mut file.calls);
     }
     let recognized = || recognize::model(tape, &file.calls, &mut file.notes);
     let model = options.model.map_or_else(recognized, Ok)?;

@@ -142,21 +142,40 @@ fn is_status(tape: &Tape, value: Node) -> bool {
 
 /// Finds the result of each return event. That is its `value`, unless the value only repeats the
 /// call and another field, such as `output`, has more to say than how the operation went.
+///
+/// If some read has its result in `value`, then all reads do.
 pub(crate) fn settle_outputs(tape: &Tape, calls: &mut [Call]) {
     // A word such as `done` is data if an operation writes it.
     let has_both = calls.iter().any(|call| call.output.is_some() && call.answer.is_some());
     let inputs = calls.iter().filter(|_| has_both).filter_map(|call| tape.atom(call.input?));
     let inputs: Map<Atom, ()> = inputs.map(|atom| (atom, ())).collect();
+    let is_news =
+        |call: &Call| !tape.is_nil(call.answer) && !are_equal(tape, call.input, call.answer);
+    let reads_have_values = has_both
+        && calls.iter().any(|call| is_observer(call.verb) && call.is_ok() && is_news(call));
     for call in calls {
         let is_remark = |output: Node| {
             let is_written = tape.atom(output).is_some_and(|atom| inputs.contains_key(&atom));
             !is_written && is_status(tape, output)
                 || call.verb == Verb::Transaction && tape.list(output).is_none()
         };
-        let is_news = || !tape.is_nil(call.answer) && !are_equal(tape, call.input, call.answer);
-        if call.output.is_none_or(|it| call.answer.is_some() && (is_news() || is_remark(it))) {
+        let is_in_value = || reads_have_values && is_observer(call.verb) || is_news(call);
+        if call.output.is_none_or(|it| call.answer.is_some() && (is_in_value() || is_remark(it))) {
             call.output = call.answer;
         }
+    }
+}
+
+/// Takes the `value` of each read and dequeue as its result, if none of them has an `output`. The
+/// value of a poll may be an offset instead.
+pub(crate) fn take_values_as_outputs(tape: &Tape, calls: &mut [Call]) {
+    let has_result = |call: &Call| is_observer(call.verb) && call.verb != Verb::Poll;
+    if calls.iter().any(|call| has_result(call) && call.output.is_some()) {
+        return;
+    }
+    // In such a file, a null is a result too, but only if some other value shows that.
+    if calls.iter().any(|call| has_result(call) && !tape.is_nil(call.input)) {
+        calls.iter_mut().filter(|call| has_result(call)).for_each(|call| call.output = call.input);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Registers and key-value stores.
 
-use super::context::{Context, foreign, missing_value};
+use super::context::{Context, foreign, missing_output, missing_value};
+use super::first_values::{Sightings, is_absent_at_first};
 use super::porcupine::{self, Request};
 use crate::hash::Map;
 use crate::read::calls::call::{Call, NEVER};
@@ -66,14 +67,44 @@ pub(crate) fn read(
     }
     let stated = context.initial.map(|value| context.names.given(value));
     let symbols = std::mem::take(&mut context.names.symbols);
-    let model = match (&context.options.initial, stated.or(nothing)) {
-        (Initial::Unknown, _) => open_store(context, symbols, &history, &failed),
-        (Initial::Absent | Initial::Value(_), Some(value)) => {
-            KeyValue::with_initial(symbols, value)
-        }
-        (Initial::Absent | Initial::Value(_), None) => KeyValue::new(symbols),
+    let is_assumed = context.options.assumptions.contains(&Assumption::AnyFirstValue);
+    let is_open = context.options.initial == Initial::Unknown
+        && (is_assumed
+            || is_text
+            || !late_read(&history).is_some_and(|line| is_absent_at_first(context, line)));
+    let model = match stated.or(nothing) {
+        _ if is_open => open_store(context, symbols, &history, &failed),
+        Some(value) => KeyValue::with_initial(symbols, value),
+        None => KeyValue::new(symbols),
     };
     Ok((Content::Store(model, history), failed, versions))
+}
+
+/// The result of [`Sightings::late_read`] for a store without appends.
+fn late_read(history: &History<KeyValueInput, KeyValueOutput>) -> Option<u64> {
+    let mut sightings = Sightings::default();
+    for operation in history.operations() {
+        let KeyValueInput { key, call } = operation.input;
+        let returned = operation.completion.as_ref().map(|completion| completion.at);
+        let seen = match (call, operation.output()) {
+            (_, Some(KeyValueOutput::Value(value) | KeyValueOutput::Was(Some(value)))) => {
+                Some(*value)
+            }
+            (KeyValueCall::Put(value), _) => {
+                sightings.write(key, value, returned);
+                None
+            }
+            (KeyValueCall::Cas { expected, new }, Some(KeyValueOutput::Swapped) | None) => {
+                sightings.write(key, new, returned);
+                expected.filter(|_| returned.is_some())
+            }
+            _ => None,
+        };
+        if let Some(value) = seen {
+            sightings.read(key, value, operation.call, operation.id);
+        }
+    }
+    sightings.late_read()
 }
 
 /// Refuses a read that is called with a collection other than its result, such as a map of the keys
@@ -311,10 +342,9 @@ impl Reader<'_, '_> {
                 let Some(mut found) = self.context.seen(call) else { return Ok(None) };
                 if !self.context.file.has_events {
                     // Some operations have what they read as their value.
-                    found = Some(found.or_else(|| tape.present(call.input)).ok_or_else(|| {
-                        let remedy = "Add the value that was read. If there was none, it is null.";
-                        ReadErrorKind::invalid("missing field `output`", remedy)
-                    })?);
+                    found = Some(
+                        found.or_else(|| tape.present(call.input)).ok_or_else(missing_output)?,
+                    );
                 }
                 match self.maybe(found)? {
                     Some(value) => KeyValueOutput::Value(value),
@@ -335,16 +365,18 @@ impl Reader<'_, '_> {
         match output.map(|output| tape.value(output)) {
             Some(Value::Bool(false)) => Ok(KeyValueOutput::NotSwapped),
             Some(Value::Bool(true)) => Ok(KeyValueOutput::Swapped),
-            // An event repeats the values of the call.
-            _ if self.context.file.has_events => Ok(KeyValueOutput::Swapped),
             Some(Value::Map(fields)) => {
                 let was = tape.pairs(fields).find(|(name, _)| show(tape, *name) == "was");
-                Ok(match (tape.bool(tape.field(output, &["ok"])), was) {
+                let names = ["ok", "swapped", "success", "succeeded", "applied"];
+                let is_swapped = names.iter().find_map(|it| tape.bool(tape.field(output, &[it])));
+                Ok(match (is_swapped, was) {
                     (Some(true) | None, _) => KeyValueOutput::Swapped,
                     (Some(false), None) => KeyValueOutput::NotSwapped,
                     (Some(false), Some((_, was))) => KeyValueOutput::Was(self.maybe(Some(was))?),
                 })
             }
+            // An event repeats the values of the call.
+            _ if self.context.file.has_events => Ok(KeyValueOutput::Swapped),
             Some(_) | None => Err(ReadErrorKind::invalid(
                 "the output of a cas does not say whether it replaced the value",
                 "It is true, false, or {\"ok\":false,\"was\":value}.",

@@ -1,6 +1,7 @@
 //! Transactions: lists of reads and writes.
 
 use super::context::{Context, first_values_note};
+use super::first_values::{Sightings, is_absent_at_first};
 use crate::Symbol;
 use crate::hash::Map;
 use crate::read::calls::call::{Call, NEVER};
@@ -110,7 +111,12 @@ fn leave_first_values_open(
     let is_absent = context.reading.has_chosen(Topic::FirstValue);
     let found = if is_absent { Vec::new() } else { history.set_initial_unknown() };
     let is_assumed = context.options.assumptions.contains(&Assumption::AnyFirstValue);
-    if is_absent || !is_assumed && has_unique_write(context, &found) {
+    if is_assumed || !is_absent && found.is_empty() {
+        return found;
+    }
+    if let Some(line) = late_read(context).filter(|_| history.has_times()) {
+        is_absent_at_first(context, line);
+    } else if is_absent || has_unique_write(context, &found) {
         let subject = || "whether a key had a value before the only write of that value".to_owned();
         let answers = ["--assume any-first-value", "--initial absent"];
         context.reading.is_strict(Topic::FirstValue, subject, answers);
@@ -118,11 +124,29 @@ fn leave_first_values_open(
     found
 }
 
+/// The result of [`Sightings::late_read`] for the registers of the file.
+fn late_read(context: &mut Context<'_>) -> Option<u64> {
+    let (tape, mut sightings) = (context.tape, Sightings::default());
+    let lists = lists(context);
+    for call in &context.file.calls {
+        for [name, key, value] in all_accesses(tape, std::slice::from_ref(call)) {
+            let Some((name, value)) = tape.scalar(name).zip(tape.present(value)) else { continue };
+            let key = context.names.key(key);
+            let is_register =
+                lists.get(&key) == Some(&false) && tape.value(value) != Value::Missing;
+            if tape.is_any(name, &WRITES) {
+                let returned = call.is_ok().then_some(call.returned);
+                sightings.write(key, context.names.value(value), returned);
+            } else if call.is_ok() && tape.is_any(name, &READS) && is_register {
+                sightings.read(key, context.names.value(value), call.call, call.line);
+            }
+        }
+    }
+    sightings.late_read()
+}
+
 /// Whether one of these first values is written to its key, whose writes all have different values.
 fn has_unique_write(context: &mut Context<'_>, first: &[(u64, Vec<u64>)]) -> bool {
-    if first.is_empty() {
-        return false;
-    }
     let tape = context.tape;
     let (mut writes, mut repeating) = (Map::<(u64, u64), ()>::default(), Map::default());
     for [name, key, value] in all_accesses(tape, &context.file.calls) {

@@ -4,13 +4,15 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "each object has only a few of all functions")]
 
 use super::context::{Context, foreign};
-use super::counter::{amount, stated_total};
+use super::counter::{amount, stated_total, total};
 use super::logs::{self, span};
 use super::objects::{refuse_gaps, removed};
 use crate::delivery::{Promise, Request};
 use crate::read::calls::call::{Call, NEVER};
 use crate::read::content::Content;
 use crate::read::error::{ReadError, ReadErrorKind};
+use crate::read::options::Assumption;
+use crate::read::questions::Topic;
 use crate::read::records::functions::Verb;
 use crate::read::records::record::Outcome;
 use crate::read::values::tape::Node;
@@ -88,16 +90,41 @@ pub(crate) fn set(context: &mut Context<'_>) -> Result<Content, ReadError> {
 }
 
 pub(crate) fn counter(context: &mut Context<'_>) -> Result<Content, ReadError> {
-    let first = stated_total(context)?.unwrap_or_else(|| {
+    let stated = stated_total(context)?;
+    let counters = converging(context, amount, total)?;
+    let is_shown = stated.is_none() && starts_as_read(context, &counters);
+    if is_shown {
+        context.note("a read before the first add shows what the counter was before");
+    } else if stated.is_none() {
         context.note("the counter is 0 at first. If it is not, use --initial");
-        0
+    }
+    let parts = counters.into_iter().map(|(name, counter)| {
+        let first = if is_shown { early_total(&counter) } else { stated };
+        (name, Part::Counter(counter, first.unwrap_or(0)))
     });
-    let read = |context: &mut Context<'_>, output: Option<Node>| {
-        let is_absent = context.file.has_events && context.tape.is_nil(output);
-        if is_absent { Ok(0) } else { context.number(output) }
-    };
-    let counters = converging(context, amount, read)?.into_iter();
-    Ok(content(context, EVENTUAL, counters.map(|(name, it)| (name, Part::Counter(it, first)))))
+    Ok(content(context, EVENTUAL, parts))
+}
+
+/// The total of a read that returned before the first add began.
+fn early_total(counter: &Converging<i64, i64>) -> Option<i64> {
+    let first_add = counter.adds.iter().map(|(span, _)| span.call).min().unwrap_or(NEVER);
+    let (span, total, _) = counter.reads.iter().min_by_key(|(span, ..)| span.returned)?;
+    (span.returned <= first_add).then_some(*total)
+}
+
+/// Whether counters start with the totals of their early reads. Such a total is either an anomaly
+/// or a leftover of an earlier run, unless it is 0.
+fn starts_as_read(
+    context: &mut Context<'_>,
+    counters: &BTreeMap<Text, Converging<i64, i64>>,
+) -> bool {
+    if counters.values().filter_map(early_total).all(|total| total == 0) {
+        return false;
+    }
+    let subject = "whether a read before the first add shows the counter's first total".to_owned();
+    let answers = ["--initial 0", "--assume any-first-value"];
+    context.options.assumptions.contains(&Assumption::AnyFirstValue)
+        || context.reading.is_second(Topic::FirstValue, subject, answers)
 }
 
 fn converging<A, R>(

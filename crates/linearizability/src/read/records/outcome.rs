@@ -195,14 +195,20 @@ impl<'a> Outcomes<'a> {
         })
     }
 
-    /// What the result of a write says, which usually is its value or nothing.
-    pub(crate) fn of_result(&mut self, result: Node, line: u64) -> Outcome {
+    /// What the result of a change says, which usually is its value or nothing. `is_written` says
+    /// whether the history also has the result as data.
+    pub(crate) fn of_result(
+        &mut self,
+        result: Node,
+        line: u64,
+        is_written: impl FnOnce() -> bool,
+    ) -> Outcome {
         if let Some(outcome) = self.given("output", result) {
             return outcome.unwrap_or(Outcome::Ok);
         }
         match (self.word(result).0, self.tape.bool(Some(result))) {
-            (Word::Is(outcome), _) => outcome,
-            (Word::Error, _) | (_, Some(false)) => {
+            (Word::Is(outcome), _) if outcome == Outcome::Ok || !is_written() => outcome,
+            (Word::Is(_) | Word::Error, _) | (_, Some(false)) => {
                 self.open_named(format!("output:{}", show(self.tape, result)), true, line)
             }
             (Word::Call | Word::Return | Word::Other, _) => Outcome::Ok,

@@ -59,9 +59,13 @@ const JEPSEN_TYPES: [(&str, Word); 4] = [
 
 /// Whether an error says that a key has no value.
 pub(crate) fn is_not_found(error: &str) -> bool {
-    let error = plain(error);
-    let words = ["keydoesnotexist", "keynotfound", "nosuchkey", "nokey", "nonode"];
-    error.starts_with("notfound") || words.iter().any(|it| error.contains(it))
+    // `NoNode` is the name of an error, but "no node answered" is about servers.
+    let is_name = |word: &str| ["nokey", "nonode"].iter().any(|it| plain(word).contains(it));
+    let whole = plain(error);
+    matches!(&*whole, "nokey" | "nonode")
+        || whole.starts_with("notfound")
+        || ["keydoesnotexist", "keynotfound", "nosuchkey"].iter().any(|it| whole.contains(it))
+        || error.split_whitespace().any(is_name)
 }
 
 /// Whether an error says that the client never learned the result.
