@@ -25,6 +25,9 @@ pub struct KnownService {
     product: &'static Product,
     user: String,
     password: String,
+    /// The password as it is spelled in the user's URL. A saved command can only refer to the
+    /// variable that holds a password if both have the same spelling.
+    written_password: String,
     host: String,
     port: u16,
     database: String,
@@ -38,6 +41,7 @@ impl KnownService {
             product,
             user: product.user.clone(),
             password: product.password.clone(),
+            written_password: urls::encode(&product.password),
             host: LOCALHOST.to_owned(),
             port: product.port,
             database: product.database.clone(),
@@ -92,6 +96,7 @@ impl KnownService {
         let names = if user.is_some() { &variables.password } else { &variables.root_password };
         if let Some(password) = first(names).filter(|_| product.needs_password) {
             service.password.clone_from(password);
+            service.written_password = urls::encode(password);
         }
         if let Some(database) = first(&variables.database) {
             service.set_database(database);
@@ -134,7 +139,8 @@ impl KnownService {
         let host = if self.is_local() { host } else { &self.host };
         let located = Self { host: host.to_owned(), ..self.clone() };
         let Product { url_variable, url_scheme, schemes, variables, .. } = self.product;
-        let url = located.url(url_scheme.as_ref().unwrap_or(&schemes[0]));
+        let scheme = url_scheme.as_ref().unwrap_or(&schemes[0]);
+        let url = located.url(scheme, &urls::encode(&self.password));
 
         let mut all = vec![(url_variable.clone(), url)];
         for (name, template) in variables {
@@ -242,7 +248,12 @@ mod tests {
             ("postgres://me@corp@[::1]:5544/a%20b", "postgres://me%40corp@[::1]:5544/a%20b"),
             ("PostgreSQL+psycopg_async://LOCALHOST/?user=a@b", "postgres"),
             ("postgres://app:a/b#c?d@db/shop?superuser", "postgres://app@db:5432/shop?superuser"),
-            ("mysql://app:it's%20100%@db/é", "mysql://app:it%27s%20100%25@db:3306/%C3%A9"),
+            ("mysql://app:it's%20100%@db/é", "mysql://app:it's%20100%@db:3306/%C3%A9"),
+            ("postgres://app:12?34@db/shop", "postgres://app@db:5432/shop"),
+            ("postgres://app:12#34@db/shop", "postgres://app@db:5432/shop"),
+            ("mysql://app:/a?b@c@db", "mysql://app:/a?b@c@db:3306/test"),
+            ("postgres://db:5544?user=a@b", "postgres://postgres@db:5544/postgres"),
+            ("postgres://[::1]/shop?user=a@b", "postgres://postgres@[::1]:5432/shop"),
             ("amqp://localhost//", "rabbitmq"),
             ("amqp://localhost/%2Fa", "amqp://guest:guest@localhost:5672/%2Fa"),
             ("redis://:s3cret@localhost", "redis"),
@@ -261,13 +272,28 @@ mod tests {
             ("postgres:///app", "has no host"),
             ("postgres://[2001:db8::1]/app", "[::1]"),
             ("postgres://localhost/a/b", "%2F"),
-            ("postgres://app:12#34@localhost", "%23"),
+            ("postgres://localhost/a#b", "%23"),
+            ("postgres://app:a@b?c@localhost", "%3F"),
+            ("postgres://%2Frun%2Fpostgresql/app", "a single name"),
+            ("postgres://{a}/app", "a single name"),
             ("postgres://app:12/34@localhost", "%2F"),
             ("postgres://a%0Ab@localhost", "the user has a control character"),
             ("postgres://localhost/%E9", "the database is not UTF-8"),
         ] {
             let error = normalized(text).unwrap_err();
             assert!(error.contains(advice), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn password_keeps_its_spelling_so_that_a_saved_command_can_conceal_it() {
+        for (written, for_clients) in
+            [("hun$ter#2", "hun%24ter%232"), ("hun%2Bter%2f", "hun+ter%2F")]
+        {
+            let service: KnownService = format!("mysql://app:{written}@db").parse().unwrap();
+            assert_eq!(service.to_string(), format!("mysql://app:{written}@db:3306/test"));
+            let (_, url) = &service.variables("db")[0];
+            assert_eq!(*url, format!("mysql://app:{for_clients}@db:3306/test"));
         }
     }
 
