@@ -81,7 +81,8 @@ pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Resul
 
 /// Reads an address in `extra_hosts`.
 fn address(node: &Node) -> Result<String> {
-    let text = node.string()?;
+    // Docker accepts the space in `db: 10.0.0.1`.
+    let text = node.text()?.trim().to_owned();
     if text != "host-gateway" && text.parse::<IpAddr>().is_err() {
         let error = node.error("expected an IP address or `host-gateway`");
         return Err(error.or_hint("write NAME=ADDRESS"));

@@ -140,6 +140,11 @@ fn invalid_line_of_an_environment_file_is_an_error_without_its_value() {
 }
 
 #[test]
+fn address_of_an_extra_host_can_follow_a_space() {
+    assert_eq!(load("extra_hosts: ['db: 10.0.0.1']", "").unwrap().hosts["db"], ["10.0.0.1"]);
+}
+
+#[test]
 fn mistake_in_a_value_is_not_dropped() {
     for (lines, expected) in [
         ("environment: ['A =1']", "ends with a space"),
