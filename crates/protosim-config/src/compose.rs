@@ -13,9 +13,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use protosim_cluster::config::{Endpoint, Flags, MACHINES_MAX, Secrets};
-use protosim_containers::compose::{
-    Condition, Options, Project, Service, Variables, split_command,
-};
+use protosim_containers::compose::{Condition, Options, Project, Service, Variables};
 use protosim_containers::image::{Image, Request, Store};
 use protosim_diagnostic::Diagnostic;
 
@@ -74,7 +72,9 @@ fn image_key(group: &str) -> String {
 /// A service as `docker compose run --entrypoint` changes it.
 fn with_entrypoint(service: &Service, entrypoint: Option<&Text>) -> Result<Service> {
     let Some(line) = entrypoint else { return Ok(service.clone()) };
-    let words = line.locate(split_command(line.get_ref()))?;
+    let Some(words) = shlex::split(line.get_ref()) else {
+        return line.refuse("the entrypoint has an unclosed quote");
+    };
     Ok(Service { entrypoint: Some(words), command: None, ..service.clone() })
 }
 
@@ -317,5 +317,17 @@ impl Manifest {
             sources.insert(format!("the command and variables of {group}"), format!("{hash:016x}"));
         }
         sources
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entrypoint_of_a_suite_keeps_its_parentheses_operators_and_backslashes() {
+        let line = Text::new(0..0, r#"run print(1) "a\.b\n" n>=2"#.to_owned());
+        let service = with_entrypoint(&Service::default(), Some(&line)).unwrap();
+        assert_eq!(service.entrypoint.unwrap(), ["run", "print(1)", r"a\.b\n", "n>=2"]);
     }
 }

@@ -11,11 +11,7 @@ use std::str::Chars;
 use crate::{Diagnostic, Result};
 
 /// The words of a `command` or an `entrypoint`.
-///
-/// # Errors
-///
-/// If a quote, an escape or a substitution is left open, or a parenthesis has no quotes.
-pub fn split(text: &str) -> Result<Vec<String>> {
+pub(super) fn split(text: &str) -> Result<Vec<String>> {
     let mut words = Vec::new();
     let mut word = None::<String>;
     let mut characters = text.chars();

@@ -32,7 +32,6 @@ mod variables;
 mod volumes;
 mod yaml;
 
-pub use self::command::split as split_command;
 pub use self::declared::{DeclaredService, declared_services};
 pub use self::inputs::Inputs;
 pub use self::model::{

@@ -5,7 +5,7 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 use super::load;
 use crate::compose::env_file::{self, Format};
-use crate::compose::{Variables, expand, split_command};
+use crate::compose::{Variables, command, expand};
 
 /// The pieces of text that mean something to at least one parser, separated by `|`.
 const PIECES: &str = "a|A|é|🦀|0|101|-|+|.|_|e| |\t|\n|\r\n|\r|'|\"|`|\\|\\0|\\n|$|$A|${|${A:-|{|}|(|)\
@@ -32,7 +32,7 @@ fn escaped_text_is_read_back_unchanged() {
         assert_eq!(expand(&without_variables, &variables).unwrap(), text);
 
         let quote = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
-        assert_eq!(split_command(&format!("a {} b", quote(&text))).unwrap(), ["a", &text, "b"]);
+        assert_eq!(command::split(&format!("a {} b", quote(&text))).unwrap(), ["a", &text, "b"]);
 
         let file = format!("B={} # c\nC=d", quote(&without_variables));
         let expected = [("B".to_owned(), text), ("C".to_owned(), "d".to_owned())];

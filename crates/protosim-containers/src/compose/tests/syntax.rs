@@ -1,7 +1,7 @@
 //! The syntax of scalars, commands, interpolation and environment files.
 
 use super::{app, load, load_files, variables};
-use crate::compose::{MountSource, Variables, expand, split_command};
+use crate::compose::{MountSource, Variables, command, expand};
 
 #[test]
 fn unquoted_values_are_printed_as_in_go() {
@@ -64,10 +64,10 @@ fn commands_are_split_without_a_shell() {
         ("a +2>b", &["a", "+2"]),
         ("a 2 && b (", &["a", "2"]),
     ] {
-        assert_eq!(split_command(command).unwrap(), words, "{command}");
+        assert_eq!(command::split(command).unwrap(), words, "{command}");
     }
     for command in ["a (b)", "a b)", "a $(b $(c))", "a $(b", "a `b", "a 'b", "a \\"] {
-        split_command(command).unwrap_err();
+        command::split(command).unwrap_err();
     }
 }
 
