@@ -167,7 +167,10 @@ impl Register<'_> {
              failure. Record it as info",
             write.line
         );
-        Some(self.story(reason, vec![self.culprit]))
+        let story = self.story(reason, vec![self.culprit]);
+        // A cas also fails if the key already has its new value.
+        let is_cas = matches!(write.input.call, KeyValueCall::Cas { .. });
+        if is_cas { self.and_not_first(story) } else { Some(story) }
     }
 
     fn written_later(&self, writers: &[usize]) -> Story {
