@@ -174,6 +174,22 @@ enum AssumptionArg {
     OrderedVersions,
     /// Versions and revisions say nothing about the order of writes.
     UnorderedVersions,
+    /// A return event has its result in `value`, whatever its `result` or `response` is.
+    ResultInValue,
+    /// If the `value` of a return event repeats the call, `result` or `response` has the result.
+    ResultBesideValue,
+    /// A dequeue or a pop returns one value that nothing adds, such as `:empty`, for no element.
+    EmptyMarker,
+    /// Each result of a dequeue or a pop is an element, except for nil.
+    NoEmptyMarker,
+    /// Keys with the same text, such as 1 and "1", are one key.
+    TextKeys,
+    /// Keys of different types, such as 1 and "1", are different keys.
+    TypedKeys,
+    /// A transfer may leave a negative balance.
+    Overdrafts,
+    /// A transfer must fail if the balance does not suffice.
+    NoOverdrafts,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -295,6 +311,14 @@ impl From<AssumptionArg> for Assumption {
             AssumptionArg::AnyFirstValue => Self::AnyFirstValue,
             AssumptionArg::OrderedVersions => Self::OrderedVersions,
             AssumptionArg::UnorderedVersions => Self::UnorderedVersions,
+            AssumptionArg::ResultInValue => Self::ResultInValue,
+            AssumptionArg::ResultBesideValue => Self::ResultBesideValue,
+            AssumptionArg::EmptyMarker => Self::EmptyMarker,
+            AssumptionArg::NoEmptyMarker => Self::NoEmptyMarker,
+            AssumptionArg::TextKeys => Self::TextKeys,
+            AssumptionArg::TypedKeys => Self::TypedKeys,
+            AssumptionArg::Overdrafts => Self::Overdrafts,
+            AssumptionArg::NoOverdrafts => Self::NoOverdrafts,
         }
     }
 }

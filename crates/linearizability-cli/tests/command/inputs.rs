@@ -104,7 +104,7 @@ fn no_spelling_of_an_abort_is_a_commit() {
         (r#""aborted":true"#, abort),
         (r#""type":"txn","status":"rollback""#, abort),
         (r#""outcome":"ROLLED_BACK""#, abort),
-        (r#""state":"aborted""#, abort),
+        (r#""state":"aborted""#, open),
         (r#""result":"aborted""#, abort),
         (r#""ok":false,"error":"could not serialize access""#, not_ok),
         (r#""committed":null"#, unknown),

@@ -9,6 +9,7 @@ mod formats;
 mod inputs;
 mod jepsen;
 mod limits;
+mod meanings;
 mod readings;
 mod results;
 mod types;

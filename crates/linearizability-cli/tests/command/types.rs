@@ -82,7 +82,12 @@ fn registers_hold_the_values_of_edn() {
 #[test]
 fn conversions_are_named() {
     let keys = [r#""f":"write","key":1,"value":W"#, r#""f":"read","key":"1","output":R"#];
-    expect(&history(keys, "2", "3"), &[], 11, &[r#"1 and "1" are the same key"#]);
+    expect(
+        &history(keys, "2", "3"),
+        &["--compare", "text"],
+        11,
+        &[r#"1 and "1" are the same key"#],
+    );
     let counter = [r#""f":"increment","value":W"#, r#""f":"read","output":R"#];
     expect(&history(counter, "2", r#""2""#), &[], 0, &[r#""2" count as numbers"#]);
     let appends = [r#""f":"append","value":W"#, r#""f":"read","output":R"#];

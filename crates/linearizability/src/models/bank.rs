@@ -9,18 +9,28 @@ use std::sync::Arc;
 
 /// Accounts whose balances are unknown at first. A read returns all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Bank<V>(PhantomData<V>);
+pub struct Bank<V> {
+    has_overdrafts: bool,
+    names: PhantomData<V>,
+}
 
 impl<V> Default for Bank<V> {
     fn default() -> Self {
-        Self(PhantomData)
+        Self { has_overdrafts: false, names: PhantomData }
+    }
+}
+
+impl<V> Bank<V> {
+    /// A bank whose transfers may leave negative balances.
+    pub const fn with_overdrafts() -> Self {
+        Self { has_overdrafts: true, names: PhantomData }
     }
 }
 
 /// The input of a [`Bank`] operation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum BankInput<V> {
-    /// Moves an amount. It fails if the balance does not suffice.
+    /// Moves an amount. It fails if the balance does not suffice, unless the bank has overdrafts.
     Transfer {
         /// The account that pays.
         from: V,
@@ -74,12 +84,15 @@ impl<V: Clone + Ord> Balances<V> {
     }
 
     /// The balances after a transfer, unless the payer has too little.
-    fn transfer(&self, from: &V, to: &V, amount: i64) -> Option<Self> {
+    fn transfer(&self, from: &V, to: &V, amount: i64, has_overdrafts: bool) -> Option<Self> {
+        if has_overdrafts && !self.is_known {
+            return Some(self.clone());
+        }
         let paid = match self.get(from) {
             balance if self.is_known => balance.unwrap_or(0).saturating_sub(amount),
             lowest => lowest.map_or(0, |lowest| lowest.saturating_sub(amount).max(0)),
         };
-        if paid < 0 {
+        if paid < 0 && !has_overdrafts {
             return None;
         }
         let mut after = self.clone();
@@ -112,7 +125,9 @@ impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
         next: &mut Vec<Self::State>,
     ) {
         next.extend(match (input, output.and_then(Option::as_ref)) {
-            (BankInput::Transfer { from, to, amount }, _) => state.transfer(from, to, *amount),
+            (BankInput::Transfer { from, to, amount }, _) => {
+                state.transfer(from, to, *amount, self.has_overdrafts)
+            }
             (BankInput::Read, None) => Some(state.clone()),
             (BankInput::Read, Some(read)) if state.is_known => {
                 (state.amounts.iter().eq(read.values()) && state.accounts.iter().eq(read.keys()))
@@ -159,7 +174,7 @@ impl<V: Clone + Ord + Hash + Debug> Model for Bank<V> {
             let account = balances.iter().find(|(_, balance)| **balance < 0)?;
             Some(format!("account {:?} has {} in {unit} {id}", account.0, account.1))
         });
-        found.extend(negative);
+        found.extend(negative.filter(|_| !self.has_overdrafts));
         found
     }
 

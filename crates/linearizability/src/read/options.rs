@@ -116,6 +116,22 @@ pub enum Assumption {
     OrderedVersions,
     /// The versions of writes say nothing about their order.
     UnorderedVersions,
+    /// A return event has its result in `value`, whatever its `result` or `response` is.
+    ResultInValue,
+    /// If the `value` of a return event repeats the call, `result` or `response` has the result.
+    ResultBesideValue,
+    /// A dequeue or a pop returns one value that nothing adds, such as `:empty`, for no element.
+    EmptyMarker,
+    /// Each result of a dequeue or a pop is an element, except for nil.
+    NoEmptyMarker,
+    /// Keys with the same text, such as 1 and "1", are one key.
+    TextKeys,
+    /// Keys of different types, such as 1 and "1", are different keys.
+    TypedKeys,
+    /// A transfer may leave a negative balance.
+    Overdrafts,
+    /// A transfer must fail if the balance does not suffice.
+    NoOverdrafts,
 }
 
 /// The options of a reader. The defaults recognize everything.

@@ -6,12 +6,16 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     Pairs,
+    Results,
     /// The open field with this index.
     Field(u32),
     WrittenValue,
     Nil,
     Versions,
     Holders,
+    EmptyMarker,
+    Overdrafts,
+    Keys,
     FirstValue,
 }
 

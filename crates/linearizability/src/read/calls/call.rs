@@ -30,6 +30,8 @@ pub(crate) struct Call {
     /// The `value` of a return event, which often only repeats the input.
     pub(crate) answer: Option<Node>,
     pub(crate) output: Option<Node>,
+    /// Whether the field of the output has another name than `output`, such as `response`.
+    pub(crate) is_output_guessed: bool,
     pub(crate) outcome: Outcome,
     /// Whether a field such as `type` or `status` states the outcome.
     pub(crate) is_stated: bool,
@@ -59,6 +61,7 @@ impl Call {
             input: record.value,
             answer: None,
             output: None,
+            is_output_guessed: false,
             outcome: Outcome::Unknown,
             is_stated: false,
             error: None,
@@ -76,6 +79,7 @@ impl Call {
         (self.end_line, self.returned) = (record.line, time);
         (self.outcome, self.is_stated) = (outcome, record.is_stated);
         (self.output, self.error, self.revision) = (record.output, record.error, record.revision);
+        self.is_output_guessed = record.is_output_guessed;
         self.is_final |= record.is_final;
         self.function = self.function.or(record.function);
         self.server = record.server.or(self.server);

@@ -142,7 +142,10 @@ fn of_roots(
 fn end_by_results(tape: &Tape, calls: &mut [Call], outcomes: &mut Outcomes<'_>) {
     let mut written: Option<Map<_, ()>> = None;
     for index in 0..calls.len() {
-        let Some(result) = outcome_in_result(tape, &calls[index]) else { continue };
+        let code = refusal_code(tape, &calls[index]);
+        let Some(result) = code.or_else(|| outcome_in_result(tape, &calls[index])) else {
+            continue;
+        };
         let line = calls[index].end_line;
         // A write may return the value that it replaced, and that may be a word such as `pending`.
         let is_written = || {
@@ -150,8 +153,17 @@ fn end_by_results(tape: &Tape, calls: &mut [Call], outcomes: &mut Outcomes<'_>) 
             let written = written.get_or_insert_with(|| inputs.map(|atom| (atom, ())).collect());
             tape.atom(result).is_some_and(|atom| written.contains_key(&atom))
         };
-        calls[index].outcome = outcomes.of_result(result, line, is_written);
+        calls[index].outcome = outcomes.of_result(result, line, code.is_some(), is_written);
     }
+}
+
+/// The result of an operation that can be refused, if it is 0 or negative. Such a number may stand
+/// for false, for success as in C, or for the first token of a lock.
+fn refusal_code(tape: &Tape, call: &Call) -> Option<Node> {
+    let may_be_refused = matches!(call.verb, Verb::Acquire | Verb::Release | Verb::Cas);
+    let result = call.output.or(call.answer).filter(|_| may_be_refused && call.is_ok());
+    let number = tape.integer(tape.scalar(result)?)?;
+    result.filter(|_| number <= 0 && !are_equal(tape, call.input, result))
 }
 
 /// The result of a change, if it may say how the change ended.

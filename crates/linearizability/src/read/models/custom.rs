@@ -3,6 +3,8 @@
 use super::prepare::settle_outputs;
 use crate::read::calls::call::{Calls, NEVER};
 use crate::read::error::{ReadError, ReadErrorKind, shorten};
+use crate::read::options::Assumption;
+use crate::read::questions::Reading;
 use crate::read::records::record::Outcome;
 use crate::read::values::spelling::{Spelling, are_equal, show, spell};
 use crate::read::values::tape::{Node, Tape, Type, Value};
@@ -15,7 +17,13 @@ where
     I: DeserializeOwned,
     O: DeserializeOwned,
 {
-    settle_outputs(tape, &mut file.calls);
+    // A model of the caller has only one reading.
+    settle_outputs(
+        tape,
+        &mut file.calls,
+        &[Assumption::ResultBesideValue],
+        &mut Reading::default(),
+    );
     for call in &mut file.calls {
         if call.outcome == Outcome::Unknown {
             call.returned = NEVER;

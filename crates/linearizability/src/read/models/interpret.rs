@@ -7,8 +7,8 @@ use crate::delivery::Promise;
 use crate::read::calls::call::{Calls, Gap};
 use crate::read::content::{Content, FailedWrite, Versions};
 use crate::read::error::{ReadError, ReadErrorKind, shorten};
-use crate::read::options::{Compare, Initial, ModelName, ReadOptions, Stop};
-use crate::read::questions::Reading;
+use crate::read::options::{Assumption, Compare, Initial, ModelName, ReadOptions, Stop};
+use crate::read::questions::{Reading, Topic};
 use crate::read::values::parser::parse_argument;
 use crate::read::values::spelling::{Spelling, short, spell};
 use crate::read::values::tape::{Node, Tape};
@@ -70,6 +70,7 @@ pub(crate) fn interpret(
         Compare::Text if !is_text => Spelling::Numeric,
         Compare::Text | Compare::Typed => Spelling::Plain,
     };
+    let mut key_spelling = Spelling::Plain;
     let mut notes = std::mem::take(&mut file.notes);
     loop {
         let mut context = Context {
@@ -78,7 +79,7 @@ pub(crate) fn interpret(
             options,
             initial: *initial,
             reading,
-            names: Names::new(tape, spelling),
+            names: Names::new(tape, key_spelling, spelling),
             notes: Vec::new(),
             quoted_number: None,
             ignored_reads: 0,
@@ -96,6 +97,12 @@ pub(crate) fn interpret(
             spelling = Spelling::Exact;
             continue;
         }
+        if let (Some(both), Spelling::Plain) = (&keys, key_spelling)
+            && are_keys_typed(&mut context, model, both)
+        {
+            key_spelling = Spelling::Exact;
+            continue;
+        }
         notes.extend(keys.map(|both| format!("{both} are the same key")));
         notes.extend(values.map(|both| format!("{both} are the same value")));
         let quoted = context.quoted_number.map(|node| short(tape, node));
@@ -106,6 +113,21 @@ pub(crate) fn interpret(
         notes.append(&mut context.notes);
         return Ok(Interpretation { notes, processes: file.processes.names.clone(), ..found });
     }
+}
+
+/// Whether two keys that differ only in their types are different keys. `both` names them.
+fn are_keys_typed(context: &mut Context<'_>, model: ModelName, both: &str) -> bool {
+    let assumed = &context.options.assumptions;
+    if assumed.contains(&Assumption::TypedKeys) {
+        return true;
+    }
+    // These models have their keys in maps too, where JSON allows only strings.
+    let has_maps = matches!(model, ModelName::Bank | ModelName::Log);
+    let is_text =
+        context.options.compare == Compare::Text || assumed.contains(&Assumption::TextKeys);
+    let subject = format!("whether {both} are the same key");
+    let answers = ["--assume text-keys", "--assume typed-keys"];
+    !has_maps && !is_text && context.reading.is_second(Topic::Keys, subject, answers)
 }
 
 /// Finds the model, and leaves each call with one key, input, output and outcome.
@@ -120,7 +142,7 @@ fn settle(
         if prepare::are_keyed(tape, &file.calls, assumed, reading) {
             file.calls.iter_mut().for_each(|call| prepare::split_key(tape, call));
         }
-        prepare::settle_outputs(tape, &mut file.calls);
+        prepare::settle_outputs(tape, &mut file.calls, assumed, reading);
     } else if options.model != Some(ModelName::Log) {
         prepare::take_values_as_outputs(tape, &mut file.calls);
     }

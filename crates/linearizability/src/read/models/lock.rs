@@ -16,14 +16,29 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) fn read(context: &mut Context<'_>) -> Result<Content, ReadError> {
     let file = context.file;
-    let has_names = file.calls.iter().any(|call| !context.tape.is_nil(call.input));
+    // A value that only acquires or only releases have, such as a fencing token, names no holder.
+    let tape = context.tape;
+    let has_value = |call: &Call| !tape.is_nil(call.input);
+    let of = |verb| file.calls.iter().filter(move |call| call.verb == verb);
+    let has_values = file.calls.iter().any(has_value);
+    let is_named = |verb| of(verb).next().is_none() || of(verb).any(has_value);
+    let has_names = has_values && is_named(Verb::Acquire) && is_named(Verb::Release);
+    if has_values && !has_names {
+        context.note("only acquires or only releases have values, so the values are not checked");
+    }
     let has_holders = match context.options.model {
         Some(model) => model == ModelName::Lock,
-        None if has_names || !file.has_events => true,
+        None if has_names || !file.has_events && !has_values => true,
         // The mutex of Knossos has no holder, and its histories look like any others.
         None => {
             let subject = || "whether only the holder may release the lock".to_owned();
-            context.reading.is_strict(Topic::Holders, subject, ["--model mutex", "--model lock"])
+            let answers = ["--model mutex", "--model lock"];
+            // A mutex refuses a release only while it is free, so neither model is weaker then.
+            if of(Verb::Release).any(|call| tape.bool(call.result().flatten()) == Some(false)) {
+                context.reading.is_second(Topic::Holders, subject(), answers)
+            } else {
+                context.reading.is_strict(Topic::Holders, subject, answers)
+            }
         }
     };
     let restarted = if has_holders && !has_names { restarted(file) } else { Vec::new() };
@@ -35,7 +50,7 @@ pub(crate) fn read(context: &mut Context<'_>) -> Result<Content, ReadError> {
         );
     }
     let history = convert(context, &|context, call| {
-        let holder = match context.tape.present(call.input) {
+        let holder = match tape.present(call.input).filter(|_| has_names) {
             Some(name) => context.names.value_text(name),
             None if shared.contains(&call.line) => Text::from("restarted"),
             None => Text::from(&*file.processes.name(call.session)),

@@ -13,6 +13,7 @@ use crate::{Symbol, Symbols};
 #[derive(Debug)]
 pub(crate) struct Names<'a> {
     tape: &'a Tape,
+    key_spelling: Spelling,
     spelling: Spelling,
     pub(crate) symbols: Symbols,
     keys: Table,
@@ -62,17 +63,16 @@ impl Table {
 }
 
 impl<'a> Names<'a> {
-    /// `spelling` is that of the values. Keys are always plain, because JSON has only strings as
-    /// the keys of maps.
-    pub(crate) fn new(tape: &'a Tape, spelling: Spelling) -> Self {
+    /// `spelling` is that of the values.
+    pub(crate) fn new(tape: &'a Tape, key_spelling: Spelling, spelling: Spelling) -> Self {
         let (symbols, keys, values, texts) = Default::default();
-        Self { tape, spelling, symbols, keys, values, texts }
+        Self { tape, key_spelling, spelling, symbols, keys, values, texts }
     }
 
     /// The name of a key. It is empty if there is none.
     pub(crate) fn key(&mut self, node: Option<Node>) -> Symbol {
         match self.tape.present(node) {
-            Some(node) => self.keys.name(self.tape, node, Spelling::Plain, &mut self.symbols),
+            Some(node) => self.keys.name(self.tape, node, self.key_spelling, &mut self.symbols),
             None => self.symbols.intern(b""),
         }
     }

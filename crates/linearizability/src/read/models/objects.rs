@@ -3,13 +3,16 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "each object has only a few of all functions")]
 
 use super::context::{Context, foreign};
+use crate::hash::Map;
 use crate::read::calls::call::Call;
 use crate::read::content::{Content, Objects};
 use crate::read::error::{ReadError, ReadErrorKind};
 use crate::read::object::{Action, Object, ObjectOperation, ObjectOutput};
+use crate::read::options::Assumption;
+use crate::read::questions::Topic;
 use crate::read::records::functions::Verb;
 use crate::read::records::record::Outcome;
-use crate::read::values::spelling::short;
+use crate::read::values::spelling::{are_equal, short};
 use crate::read::values::tape::{Node, Parts, Tape};
 use crate::workloads::Text;
 use crate::{
@@ -39,10 +42,64 @@ pub(crate) fn convert(
     History::from_operations(operations).map_err(ReadError::of_history)
 }
 
+/// The result that stands for no element, such as `:empty`, if this reading has one.
+///
+/// It is the only result that nothing adds. It may be a marker if it has another type than all
+/// elements, or if it comes again. Otherwise it is an invented element, unless the caller objects.
+pub(crate) fn empty_marker(context: &mut Context<'_>) -> Option<Node> {
+    let (tape, calls) = (context.tape, &context.file.calls);
+    let assumed = &context.options.assumptions;
+    if assumed.contains(&Assumption::NoEmptyMarker) {
+        return None;
+    }
+    let adds = |call: &&Call| matches!(call.verb, Verb::Enqueue | Verb::Push | Verb::Send);
+    let added = || calls.iter().filter(adds).filter_map(|call| tape.present(call.input));
+    let kind =
+        |node| (std::mem::discriminant(&tape.value(node)), tape.atom(node).map(|it| it.type_of()));
+    let (mut kinds, mut scalars) = (Vec::new(), Map::default());
+    for element in added() {
+        scalars.extend(tape.scalar(Some(element)).map(|scalar| (scalar, ())));
+        if !kinds.contains(&kind(element)) {
+            kinds.push(kind(element));
+        }
+    }
+    let is_foreign = |node| !kinds.contains(&kind(node));
+    let removes = |call: &&Call| matches!(call.verb, Verb::Dequeue | Verb::Pop | Verb::Poll);
+    let unadded = |call: &Call| {
+        let result = tape.present(call.result()?)?;
+        let scalar = tape.scalar(Some(result));
+        let is_new = scalar.map_or_else(|| is_foreign(result), |it| !scalars.contains_key(&it));
+        is_new.then_some((result, call.end_line))
+    };
+    let found: Vec<_> = calls.iter().filter(removes).filter_map(unadded).collect();
+    let &(marker, line) = found.first()?;
+    let name = context.names.value(marker);
+    if !found.iter().all(|(result, _)| are_equal(tape, Some(*result), Some(marker)))
+        || added().any(|element| context.names.value(element) == name)
+    {
+        return None;
+    }
+    let subject =
+        || format!("whether {} in line {line} stands for no element", short(tape, marker));
+    let answers = ["--assume empty-marker", "--assume no-empty-marker"];
+    let is_marker = assumed.contains(&Assumption::EmptyMarker)
+        || (is_foreign(marker) || found.len() > 1)
+            && !context.reading.is_strict(Topic::EmptyMarker, subject, answers);
+    if is_marker {
+        context.notes.push(format!("the result {} stands for no element", short(tape, marker)));
+    }
+    is_marker.then_some(marker)
+}
+
 /// The element that an operation removed, if it returned. The inner `None` means that there was
-/// none.
-pub(crate) fn removed(context: &mut Context<'_>, call: &Call) -> Option<Option<Text>> {
-    let output = context.tape.present(call.result()?);
+/// none. `marker` is the result of [`empty_marker`].
+pub(crate) fn removed(
+    context: &mut Context<'_>,
+    call: &Call,
+    marker: Option<Node>,
+) -> Option<Option<Text>> {
+    let is_element = |it: &Node| marker.is_none() || !are_equal(context.tape, Some(*it), marker);
+    let output = context.tape.present(call.result()?).filter(is_element);
     Some(output.map(|output| context.names.value_text(output)))
 }
 
@@ -51,12 +108,15 @@ pub(crate) fn queue(context: &mut Context<'_>) -> Result<Content, ReadError> {
         "the queue must deliver each element once, first in, first out. For any order, use --model \
          bag. If it may deliver an element again, use --delivery at-least-once",
     );
+    let marker = empty_marker(context);
     let history = convert(context, &|context, call| {
         let (input, output) = match call.verb {
             Verb::Enqueue | Verb::Push | Verb::Send => {
                 (QueueInput::Enqueue(context.element(call.input)?), call.result().map(|_| None))
             }
-            Verb::Dequeue | Verb::Pop | Verb::Poll => (QueueInput::Dequeue, removed(context, call)),
+            Verb::Dequeue | Verb::Pop | Verb::Poll => {
+                (QueueInput::Dequeue, removed(context, call, marker))
+            }
             verb => {
                 return Err(foreign(
                     verb,
@@ -70,12 +130,13 @@ pub(crate) fn queue(context: &mut Context<'_>) -> Result<Content, ReadError> {
 }
 
 pub(crate) fn stack(context: &mut Context<'_>) -> Result<Content, ReadError> {
+    let marker = empty_marker(context);
     let history = convert(context, &|context, call| {
         let (input, output) = match call.verb {
             Verb::Push => {
                 (StackInput::Push(context.element(call.input)?), call.result().map(|_| None))
             }
-            Verb::Pop => (StackInput::Pop, removed(context, call)),
+            Verb::Pop => (StackInput::Pop, removed(context, call, marker)),
             verb => return Err(foreign(verb, "a stack has push and pop")),
         };
         Ok(Some((Action::Stack(input), output.map(ObjectOutput::Stack))))
@@ -165,7 +226,14 @@ pub(crate) fn bank(context: &mut Context<'_>) -> Result<Content, ReadError> {
             verb => Err(foreign(verb, "a bank has transfer and read")),
         }
     })?;
-    Ok(Content::Object(Object::Bank(Bank::default()), history))
+    let assumed = &context.options.assumptions;
+    let subject = || "whether a transfer may leave a negative balance".to_owned();
+    let answers = ["--assume overdrafts", "--assume no-overdrafts"];
+    let is_strict = assumed.contains(&Assumption::NoOverdrafts)
+        || !assumed.contains(&Assumption::Overdrafts)
+            && context.reading.is_strict(Topic::Overdrafts, subject, answers);
+    let model = if is_strict { Bank::default() } else { Bank::with_overdrafts() };
+    Ok(Content::Object(Object::Bank(model), history))
 }
 
 fn accounts(tape: &Tape, node: Node) -> Result<Parts, ReadErrorKind> {

@@ -44,11 +44,12 @@ pub(crate) fn request(tape: &Tape, call: &Call) -> Parsed {
     let (input, output) = (call.input, call.result().flatten().filter(|it| !has_error(*it)));
     // An operation such as `{"Op":1,"Key":"x","Value":"y"}`.
     let simple = |verb| {
-        let (key, value) = (tape.field(input, &["Key"]), tape.field(input, &["Value"]));
-        let found = |output| {
-            tape.field(Some(output), &["Value"]).or_else(|| tape.atom(output).and(Some(output)))
+        let (value, found) = if verb == Verb::Read {
+            (None, output.map(|output| value_in(tape, output)).transpose()?)
+        } else {
+            (input.map(|input| value_in(tape, input)).transpose()?.flatten(), output.map(|_| None))
         };
-        Ok(Some(Request { verb, key, value, found: output.map(found) }))
+        Ok(Some(Request { verb, key: tape.field(input, &["Key"]), value, found }))
     };
     match &*porcupine_type(tape, input).unwrap_or_default() {
         "txn" => etcd_transaction(tape, input, output),
@@ -65,6 +66,26 @@ pub(crate) fn request(tape: &Tape, call: &Call) -> Parsed {
             format!("the input has the unknown type {:?}", shorten(name)),
             "Known are the inputs of etcd's robustness tests, and get, put and append.",
         )),
+    }
+}
+
+/// The value in the input of a write or in the output of a read. Go may leave out an empty `Value`,
+/// but if there is an unknown field instead, that one may have the value.
+fn value_in(tape: &Tape, node: Node) -> Result<Option<Node>, ReadErrorKind> {
+    let Some(map) = tape.map(node) else { return Ok(Some(node)) };
+    let names = || tape.pairs(map).filter_map(|(name, _)| tape.scalar(Some(name)));
+    let other = names().find(|name| !tape.is_any(*name, &["Op", "Type", "Key", "Error", "Err"]));
+    match other {
+        Some(other) if !names().any(|name| tape.is_any(name, &["Value"])) => {
+            Err(ReadErrorKind::invalid(
+                format!(
+                    "the operation has a field `{}`, but no `Value`",
+                    shorten(&tape.text(other))
+                ),
+                "Record the value that was written or read in `Value`, even if it is empty.",
+            ))
+        }
+        Some(_) | None => Ok(tape.field(Some(node), &["Value"])),
     }
 }
 

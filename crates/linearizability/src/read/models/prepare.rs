@@ -143,8 +143,15 @@ fn is_status(tape: &Tape, value: Node) -> bool {
 /// Finds the result of each return event. That is its `value`, unless the value only repeats the
 /// call and another field, such as `output`, has more to say than how the operation went.
 ///
-/// If some read has its result in `value`, then all reads do.
-pub(crate) fn settle_outputs(tape: &Tape, calls: &mut [Call]) {
+/// If some read has its result in `value`, then all reads do. A value that repeats the call may
+/// also be all that a read found, or that a counter returned. The meaning of a field such as
+/// `response` is then open, unless another read has its result only there.
+pub(crate) fn settle_outputs(
+    tape: &Tape,
+    calls: &mut [Call],
+    assumed: &[Assumption],
+    reading: &mut Reading,
+) {
     // A word such as `done` is data if an operation writes it.
     let has_both = calls.iter().any(|call| call.output.is_some() && call.answer.is_some());
     let inputs = calls.iter().filter(|_| has_both).filter_map(|call| tape.atom(call.input?));
@@ -153,6 +160,29 @@ pub(crate) fn settle_outputs(tape: &Tape, calls: &mut [Call]) {
         |call: &Call| !tape.is_nil(call.answer) && !are_equal(tape, call.input, call.answer);
     let reads_have_values = has_both
         && calls.iter().any(|call| is_observer(call.verb) && call.is_ok() && is_news(call));
+    let has_only_output = |call: &Call| {
+        is_observer(call.verb)
+            && call.is_ok()
+            && tape.is_nil(call.answer)
+            && !tape.is_nil(call.output)
+    };
+    let reads_have_outputs = has_both && !reads_have_values && calls.iter().any(has_only_output);
+    let is_open = |call: &Call| {
+        let is_number = || tape.scalar(call.output).is_some_and(|it| tape.integer(it).is_some());
+        let is_change = matches!(call.verb, Verb::Add | Verb::Increase | Verb::Decrease);
+        call.is_output_guessed
+            && call.is_ok()
+            && !reads_have_outputs
+            && (call.verb == Verb::Read || is_change && is_number())
+    };
+    let mut prefers_value = |call: &Call| {
+        let subject = || format!("which field of line {} has the result", call.end_line);
+        let answers = ["--assume result-in-value", "--assume result-beside-value"];
+        assumed.contains(&Assumption::ResultInValue)
+            || !assumed.contains(&Assumption::ResultBesideValue)
+                && is_open(call)
+                && !reading.is_second(Topic::Results, subject(), answers)
+    };
     for call in calls {
         let is_remark = |output: Node| {
             let is_written = tape.atom(output).is_some_and(|atom| inputs.contains_key(&atom));
@@ -160,7 +190,9 @@ pub(crate) fn settle_outputs(tape: &Tape, calls: &mut [Call]) {
                 || call.verb == Verb::Transaction && tape.list(output).is_none()
         };
         let is_in_value = || reads_have_values && is_observer(call.verb) || is_news(call);
-        if call.output.is_none_or(|it| call.answer.is_some() && (is_in_value() || is_remark(it))) {
+        if call.output.is_none_or(|it| {
+            call.answer.is_some() && (is_in_value() || is_remark(it) || prefers_value(call))
+        }) {
             call.output = call.answer;
         }
     }
@@ -184,12 +216,10 @@ pub(crate) fn settle_outcomes(file: &mut Calls, model: ModelName, reading: &mut 
     for call in &mut file.calls {
         if let Outcome::Open(index) = call.outcome {
             let field = &file.open_fields[index as usize];
-            call.outcome = match reading.answer(Topic::Field(index), || question(field, model)) {
-                0 => Outcome::Unknown,
-                1 if field.may_be_ok && call.returned < NEVER => Outcome::Ok,
-                1 if field.may_be_ok => Outcome::Unknown,
-                _ => Outcome::Failed,
-            };
+            let answer = reading.answer(Topic::Field(index), || question(field, model));
+            let outcome = field.meanings[answer];
+            let lacks_return = outcome == Outcome::Ok && call.returned == NEVER;
+            call.outcome = if lacks_return { Outcome::Unknown } else { outcome };
         }
         if call.outcome == Outcome::Unknown {
             call.returned = NEVER;
@@ -198,12 +228,15 @@ pub(crate) fn settle_outcomes(file: &mut Calls, model: ModelName, reading: &mut 
 }
 
 fn question(field: &OpenField, model: ModelName) -> Question {
-    let meanings: &[&str] =
-        if field.may_be_ok { &["unknown", "ok", "fail"] } else { &["unknown", "fail"] };
+    let meanings = field.meanings.iter().map(|outcome| match outcome {
+        Outcome::Ok => "ok",
+        Outcome::Failed => "fail",
+        Outcome::Unknown | Outcome::Open(_) => "unknown",
+    });
     let name = field.name.replace('\'', r"'\''");
     Question {
         subject: format!("what `{}` means in line {}", shorten(&field.name), field.line),
-        answers: meanings.iter().map(|meaning| format!("--outcome '{name}={meaning}'")).collect(),
+        answers: meanings.map(|meaning| format!("--outcome '{name}={meaning}'")).collect(),
         // The values of a poll with an unknown outcome count as not received.
         is_first_weakest: model != ModelName::Log,
     }

@@ -68,7 +68,6 @@ fn by_functions(tape: &Tape, calls: &[Call]) -> Result<ModelName, ReadError> {
         let remedy = "Say which one it is: --model stack or --model queue.";
         return Err(ReadErrorKind::invalid(problem, remedy).at(call.line));
     }
-    let has_offsets = || calls.iter().any(|call| logs::has_offsets(tape, call));
     Ok(if has(&[Verb::Request]) {
         ModelName::Store
     } else if has(&[Verb::Broadcast]) {
@@ -77,7 +76,9 @@ fn by_functions(tape: &Tape, calls: &[Call]) -> Result<ModelName, ReadError> {
         ModelName::UniqueIds
     } else if has(&[Verb::Watch]) {
         ModelName::Watches
-    } else if has(&[Verb::Assign]) || !is_queue && has(&[Verb::Send, Verb::Poll]) && has_offsets() {
+    } else if has(&[Verb::Assign])
+        || !is_queue && has(&[Verb::Send, Verb::Poll]) && is_log(tape, calls)
+    {
         ModelName::Log
     } else if has(&[Verb::Transaction]) {
         ModelName::Transactions
@@ -98,6 +99,7 @@ fn by_functions(tape: &Tape, calls: &[Call]) -> Result<ModelName, ReadError> {
     } else if !has(&[Verb::Cas, Verb::Append]) && collects_writes(tape, calls) {
         ModelName::Set
     } else {
+        refuse_merges(tape, calls)?;
         ModelName::Store
     })
 }
@@ -106,6 +108,64 @@ fn by_functions(tape: &Tape, calls: &[Call]) -> Result<ModelName, ReadError> {
 fn results(tape: &Tape, calls: &[Call], verb: Verb) -> impl Iterator<Item = Node> {
     let calls = calls.iter().filter(move |call| call.verb == verb && call.may_be_ok());
     calls.filter_map(|call| tape.present(call.output))
+}
+
+/// Whether sends and polls are those of a log. A poll of a queue may look like a list of entries
+/// too, but it returns a value that was sent.
+fn is_log(tape: &Tape, calls: &[Call]) -> bool {
+    let with_offsets = || calls.iter().filter(|call| logs::has_offsets(tape, call));
+    if with_offsets().next().is_none() {
+        return false;
+    }
+    let sent = calls.iter().filter(|call| call.verb == Verb::Send).filter_map(|call| call.input);
+    let lists = sent.filter(|value| tape.list(*value).is_some());
+    let lists: Map<String, ()> = lists.map(|list| (show(tape, list), ())).collect();
+    let mut polled =
+        with_offsets().filter(|call| call.verb == Verb::Poll).filter_map(|it| it.output);
+    lists.is_empty() || !polled.any(|result| lists.contains_key(&show(tape, result)))
+}
+
+/// Refuses a store whose writes of maps seem to change only their own entries. A read shows that if
+/// nothing wrote its map as a whole, but an earlier write of a smaller map has one of its entries.
+fn refuse_merges(tape: &Tape, calls: &[Call]) -> Result<(), ReadError> {
+    if !results(tape, calls, Verb::Read).any(|result| tape.map(result).is_some()) {
+        return Ok(());
+    }
+    let text = |call: &Call, node| (call.key.map(|key| show(tape, key)), show(tape, node));
+    // For each entry, the first call and the least size of the writes that have it.
+    let (mut wholes, mut entries) = (Map::default(), Map::<_, (i64, usize)>::default());
+    for call in calls.iter().filter(|call| matches!(call.verb, Verb::Write | Verb::Cas)) {
+        let Some(value) = tape.present(call.input).or(call.answer) else { continue };
+        let swapped = tape.list(value).filter(|_| call.verb == Verb::Cas);
+        let value = swapped.and_then(|pair| tape.parts(pair).last()).unwrap_or(value);
+        let Some(map) = tape.map(value) else { continue };
+        wholes.insert(text(call, value), ());
+        let size = tape.pairs(map).count();
+        for (name, value) in tape.pairs(map) {
+            let entry = (text(call, name), show(tape, value));
+            let known = entries.entry(entry).or_insert((call.call, size));
+            *known = (call.call.min(known.0), size.min(known.1));
+        }
+    }
+    let is_merged = |read: &&Call| {
+        let Some((result, map)) = read.output.and_then(|it| Some((it, tape.map(it)?))) else {
+            return false;
+        };
+        let size = tape.pairs(map).count();
+        let is_merged_entry = |(name, value)| {
+            let write = entries.get(&(text(read, name), show(tape, value)));
+            write.is_some_and(|&(call, least)| call <= read.returned && least < size)
+        };
+        !wholes.contains_key(&text(read, result)) && tape.pairs(map).any(is_merged_entry)
+    };
+    let mut reads = calls.iter().filter(|call| call.verb == Verb::Read && call.may_be_ok());
+    let Some(read) = reads.find(is_merged) else { return Ok(()) };
+    Err(ReadErrorKind::invalid(
+        "the read returns more entries than a write has, as if writes merged their maps, which is \
+         not supported",
+        "Record them as transactions, such as [[:w key value]]. For a register, use --model kv.",
+    )
+    .at(read.end_line))
 }
 
 /// Whether `add` changes a counter, and not a set. The reads show it. Without any, a counter is the

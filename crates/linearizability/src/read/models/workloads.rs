@@ -6,7 +6,7 @@
 use super::context::{Context, foreign};
 use super::counter::{amount, stated_total, total};
 use super::logs::{self, span};
-use super::objects::{refuse_gaps, removed};
+use super::objects::{empty_marker, refuse_gaps, removed};
 use crate::delivery::{Promise, Request};
 use crate::read::calls::call::{Call, NEVER};
 use crate::read::content::Content;
@@ -35,8 +35,9 @@ fn content(
 
 pub(crate) fn bag(context: &mut Context<'_>) -> Result<Content, ReadError> {
     let mut queues: BTreeMap<Text, Vec<_>> = BTreeMap::new();
+    let marker = empty_marker(context);
     for call in context.file.calls.iter().filter(|call| call.outcome != Outcome::Failed) {
-        let (input, output) = request(context, call).map_err(|kind| kind.at(call.line))?;
+        let (input, output) = request(context, call, marker).map_err(|kind| kind.at(call.line))?;
         let completion = output.map(|output| Completion { at: call.returned, output });
         let queue = queues.entry(context.names.key_text(call.key)).or_default();
         let (id, process, call) = (call.line, call.process, call.call);
@@ -63,13 +64,14 @@ pub(crate) fn bag(context: &mut Context<'_>) -> Result<Content, ReadError> {
 fn request(
     context: &mut Context<'_>,
     call: &Call,
+    marker: Option<Node>,
 ) -> Result<(Request<Text>, Option<Vec<Text>>), ReadErrorKind> {
     Ok(match call.verb {
         Verb::Enqueue | Verb::Push | Verb::Send => {
             (Request::Enqueue(context.element(call.input)?), call.result().map(|_| Vec::new()))
         }
         Verb::Dequeue | Verb::Pop | Verb::Poll => {
-            (Request::Dequeue, removed(context, call).map(Vec::from_iter))
+            (Request::Dequeue, removed(context, call, marker).map(Vec::from_iter))
         }
         Verb::Drain => {
             let output = context.seen(call);

@@ -191,7 +191,7 @@ pub(crate) struct Fields {
 impl Fields {
     /// Beside a time `invoke`, a `response` is a time and no output.
     fn name_times(&mut self) {
-        let name = |field: Field| self.known[field as usize].map(|(index, _)| NAMES[index].0);
+        let name = |field| self.name(field);
         let are_times =
             (name(Field::Call), name(Field::Output)) == (Some("invoke"), Some("response"));
         if are_times && name(Field::Return).is_none() {
@@ -209,6 +209,11 @@ impl Fields {
             format!("unknown field `{}`", shorten(&tape.text(name))),
             format!("Rename it to `{}` if it means that, or remove it.", NAMES[index].0),
         ))
+    }
+
+    /// The name that a field has in the record.
+    pub(crate) fn name(&self, field: Field) -> Option<&'static str> {
+        self.known[field as usize].map(|(index, _)| NAMES[index].0)
     }
 
     /// The value of a field.

@@ -61,7 +61,12 @@ impl<'a, 'b> Maps<'a, 'b> {
     }
 
     /// A record without its time, with its fields and what they say about its outcome.
-    fn record(&mut self, root: Root) -> Result<(Record, Fields, Said), ReadErrorKind> {
+    /// `is_whole` says whether it is a whole operation.
+    fn record(
+        &mut self,
+        root: Root,
+        is_whole: bool,
+    ) -> Result<(Record, Fields, Said), ReadErrorKind> {
         let (tape, (map, fields)) = (self.tape, self.fields(root)?);
         let mut record = Record {
             process: tape.scalar(fields.get(Field::Process)),
@@ -69,6 +74,9 @@ impl<'a, 'b> Maps<'a, 'b> {
             key: fields.get(Field::Key),
             value: fields.get(Field::Value).or_else(|| fields.get(Field::Input)),
             output: fields.get(Field::Output),
+            is_output_guessed: fields
+                .name(Field::Output)
+                .is_some_and(|name| !name.eq_ignore_ascii_case("output")),
             error: fields.get(Field::Error),
             server: fields.get(Field::Server),
             id: tape.scalar(fields.get(Field::Id)),
@@ -87,14 +95,14 @@ impl<'a, 'b> Maps<'a, 'b> {
             is_word && is_transaction(tape, record.value)
         };
         let result = record.output.take_if(is_result);
-        let said = self.outcomes.of(map, result, root.line)?;
+        let said = self.outcomes.of(map, result, is_whole, root.line)?;
         record.is_stated = matches!(said, Said::Stated(_));
         Ok((record, fields, said))
     }
 
     /// Reads a call or a return.
     pub(crate) fn event(&mut self, root: Root) -> Result<Record, ReadErrorKind> {
-        let (tape, (mut record, fields, said)) = (self.tape, self.record(root)?);
+        let (tape, (mut record, fields, said)) = (self.tape, self.record(root, false)?);
         let kind = tape.scalar(fields.get(Field::Kind));
         fields.check_typos(tape, &OF_EVENTS)?;
         if record.value.is_none() && said != Said::Call {
@@ -127,7 +135,7 @@ impl<'a, 'b> Maps<'a, 'b> {
         &mut self,
         root: Root,
     ) -> Result<(Record, Option<Billionths>), ReadErrorKind> {
-        let (tape, (mut record, fields, said)) = (self.tape, self.record(root)?);
+        let (tape, (mut record, fields, said)) = (self.tape, self.record(root, true)?);
         fields.check_typos(tape, &OF_OPERATIONS)?;
         record.function = record.function.or_else(|| tape.scalar(fields.get(Field::Kind)));
         record.time = time_of(tape, fields.get(Field::Call))?;

@@ -71,9 +71,15 @@ pub(crate) struct OpenField {
     pub(crate) name: String,
     /// The first line that has the field.
     pub(crate) line: u64,
-    /// Whether the operation may have succeeded. It may always have failed, or be unknown.
-    pub(crate) may_be_ok: bool,
+    pub(crate) meanings: Meanings,
 }
+
+/// The outcomes that a field may stand for. The first one is unknown, which allows the most.
+type Meanings = &'static [Outcome];
+
+const ANY: Meanings = &[Outcome::Unknown, Outcome::Ok, Outcome::Failed];
+const NOT_OK: Meanings = &[Outcome::Unknown, Outcome::Failed];
+const NOT_FAILED: Meanings = &[Outcome::Unknown, Outcome::Ok];
 
 /// What the fields of a record say together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,7 +125,7 @@ pub(crate) struct Outcomes<'a> {
     roles: Map<Scalar, (Role, bool)>,
     /// The meaning of each word, and whether it is one of Jepsen's types.
     words: Map<Scalar, (Word, bool)>,
-    indices: Map<(String, bool), u32>,
+    indices: Map<(String, Meanings), u32>,
     pub(crate) open: Vec<OpenField>,
 }
 
@@ -129,11 +135,13 @@ impl<'a> Outcomes<'a> {
         Self { tape, given, roles, words, indices, open }
     }
 
-    /// What a record says. `result` is a further field that has an outcome.
+    /// What a record says. `result` is a further field that has an outcome, and `is_whole` says
+    /// whether the record is a whole operation.
     pub(crate) fn of(
         &mut self,
         record: Parts,
         result: Option<Node>,
+        is_whole: bool,
         line: u64,
     ) -> Result<Said, ReadErrorKind> {
         let (tape, mut heard) = (self.tape, Heard::default());
@@ -145,6 +153,8 @@ impl<'a> Outcomes<'a> {
                 && let Some(outcome) = self.given(&tape.text(name), value)
             {
                 heard.given = heard.given.max(outcome);
+            } else if role.0 == Role::Type && is_whole {
+                self.hear_label(&mut heard, (name, value));
             } else if role.0 != Role::None {
                 self.hear(&mut heard, role, (name, value));
             }
@@ -188,7 +198,7 @@ impl<'a> Outcomes<'a> {
             (Some(field), ..) => Said::Implied(self.open(field, false, line)),
             (None, Some(field), _) => Said::Implied(self.open(field, true, line)),
             (None, None, Some((name, _))) => {
-                Said::Implied(self.open_named(self.tape.text(name).into_owned(), true, line))
+                Said::Implied(self.open_named(self.tape.text(name).into_owned(), ANY, line))
             }
             (None, None, None) if heard.has_returned => Said::Implied(Outcome::Ok),
             (None, None, None) => Said::Nothing,
@@ -196,20 +206,23 @@ impl<'a> Outcomes<'a> {
     }
 
     /// What the result of a change says, which usually is its value or nothing. `is_written` says
-    /// whether the history also has the result as data.
+    /// whether the history also has the result as data, and `is_code` whether it is a number that
+    /// may stand for a refusal.
     pub(crate) fn of_result(
         &mut self,
         result: Node,
         line: u64,
+        is_code: bool,
         is_written: impl FnOnce() -> bool,
     ) -> Outcome {
         if let Some(outcome) = self.given("output", result) {
             return outcome.unwrap_or(Outcome::Ok);
         }
-        match (self.word(result).0, self.tape.bool(Some(result))) {
+        let may_refuse = is_code || self.tape.bool(Some(result)) == Some(false);
+        match (self.word(result).0, may_refuse) {
             (Word::Is(outcome), _) if outcome == Outcome::Ok || !is_written() => outcome,
-            (Word::Is(_) | Word::Error, _) | (_, Some(false)) => {
-                self.open_named(format!("output:{}", show(self.tape, result)), true, line)
+            (Word::Is(_) | Word::Error, _) | (_, true) => {
+                self.open_named(format!("output:{}", show(self.tape, result)), ANY, line)
             }
             (Word::Call | Word::Return | Word::Other, _) => Outcome::Ok,
         }
@@ -217,12 +230,17 @@ impl<'a> Outcomes<'a> {
 
     fn open(&mut self, (name, value): Pair, may_be_ok: bool, line: u64) -> Outcome {
         let name = format!("{}:{}", self.tape.text(name), show(self.tape, value));
-        self.open_named(name, may_be_ok, line)
+        let meanings = match self.word(value).0 {
+            _ if !may_be_ok => NOT_OK,
+            Word::Is(Outcome::Unknown) => NOT_FAILED,
+            Word::Is(_) | Word::Call | Word::Return | Word::Error | Word::Other => ANY,
+        };
+        self.open_named(name, meanings, line)
     }
 
-    fn open_named(&mut self, name: String, may_be_ok: bool, line: u64) -> Outcome {
-        let index = self.indices.entry((name, may_be_ok)).or_insert_with_key(|(name, _)| {
-            self.open.push(OpenField { name: name.clone(), line, may_be_ok });
+    fn open_named(&mut self, name: String, meanings: Meanings, line: u64) -> Outcome {
+        let index = self.indices.entry((name, meanings)).or_insert_with_key(|(name, _)| {
+            self.open.push(OpenField { name: name.clone(), line, meanings });
             u32::try_from(self.open.len() - 1).expect("a tape has fewer than 2^28 values")
         });
         Outcome::Open(*index)
@@ -321,6 +339,15 @@ impl<'a> Outcomes<'a> {
             }
             (Role::Suspect, _) => self.keep(&mut heard.suspect, field),
             (Role::None | Role::JepsenType | Role::Type | Role::Error | Role::Flag(_), _) => {}
+        }
+    }
+
+    /// A whole operation needs no type, so its `state` or `kind` may be about anything.
+    fn hear_label(&mut self, heard: &mut Heard, field: Pair) {
+        match self.word(field.1).0 {
+            Word::Is(Outcome::Ok) => heard.is_ok = true,
+            Word::Is(_) | Word::Error => self.keep(&mut heard.suspect, field),
+            Word::Call | Word::Return | Word::Other => {}
         }
     }
 

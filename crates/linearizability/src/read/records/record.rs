@@ -4,7 +4,7 @@ use crate::read::values::tape::{Node, Scalar, Tape};
 use crate::read::values::time::Billionths;
 
 /// How an operation ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Outcome {
     Ok,
     /// The operation had no effect.
@@ -30,6 +30,8 @@ pub(crate) struct Record {
     pub(crate) key: Option<Node>,
     pub(crate) value: Option<Node>,
     pub(crate) output: Option<Node>,
+    /// Whether the field of the output has another name than `output`, such as `response`.
+    pub(crate) is_output_guessed: bool,
     pub(crate) error: Option<Node>,
     pub(crate) server: Option<Node>,
     pub(crate) id: Option<Scalar>,
@@ -56,6 +58,7 @@ impl Record {
             key: None,
             value: None,
             output: None,
+            is_output_guessed: false,
             error: None,
             server: None,
             id: None,
