@@ -99,6 +99,7 @@ pub fn check<V: Clone + Eq + Hash>(
 ) -> Vec<Problem<V>> {
     let drains = Drains::new(operations);
     let mut numbers: Map<&V, usize> = Map::default();
+    numbers.reserve(operations.len() / 2);
     let mut number = |value| {
         let fresh = numbers.len();
         *numbers.entry(value).or_insert(fresh)

@@ -55,6 +55,26 @@ pub(crate) fn hash_of<T: std::hash::Hash + ?Sized>(value: &T) -> u64 {
 /// A hash map whose order depends only on its operations.
 pub(crate) type Map<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<Mixer>>;
 
+/// A map from the numbers of values to entries. Models usually count values from zero, and for
+/// such numbers it is an array, which is faster in a long history.
+#[derive(Debug)]
+pub(crate) struct ByValue<T> {
+    low: Vec<T>,
+    high: Map<u32, T>,
+}
+
+impl<T: Clone + Default> ByValue<T> {
+    /// A map for about `count` values.
+    pub(crate) fn new(count: usize) -> Self {
+        Self { low: vec![T::default(); count], high: Map::default() }
+    }
+
+    /// The entry of a value. It has the default at first.
+    pub(crate) fn of(&mut self, value: u32) -> &mut T {
+        self.low.get_mut(value as usize).unwrap_or_else(|| self.high.entry(value).or_default())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -54,6 +54,17 @@ impl Engine {
         }
     }
 
+    /// Whether the engine treats `problem` as a long one.
+    fn is_long(self, problem: &Problem) -> bool {
+        match self {
+            Self::Auto => problem.len() > LONG,
+            #[cfg(test)]
+            Self::LongPart => true,
+            #[cfg(any(test, feature = "bench"))]
+            _ => false,
+        }
+    }
+
     /// Whether the engine ignores that a model is a register.
     const fn is_for_model(self) -> bool {
         match self {
@@ -197,8 +208,9 @@ impl<'a, M: Model> Part<'a, M> {
         {
             return outcome;
         }
+        let fresh = || ModelSpace::new(self.model, self.initial(case), &self.operations);
         let begin = || {
-            let space = ModelSpace::new(self.model, self.initial(case), &self.operations);
+            let space = fresh();
             let plain = Plain::new(&problem, &space, engine.is_complete());
             (space, plain)
         };
@@ -214,7 +226,13 @@ impl<'a, M: Model> Part<'a, M> {
         {
             return decide_register(&problem, view, begun, engine, meter);
         }
-        search_all(&problem, begun.unwrap_or_else(begin), || begin().0, engine, meter)
+        let is_read = |it: &&Operation<_, _>| self.model.is_read(&it.input, it.output());
+        if engine.is_long(&problem) && self.operations.iter().any(is_read) {
+            // The plain search does not place reads as soon as they fit, so it backtracks all along.
+            drop(begun);
+            return race::search(&problem, &mut fresh(), Runners::DepthAhead, meter);
+        }
+        search_all(&problem, begun.unwrap_or_else(begin), fresh, engine, meter)
     }
 }
 
@@ -312,7 +330,7 @@ fn search_all<S: Space>(
 const REGISTER_FAILURES: usize = 1 << 15;
 const MODEL_FAILURES: usize = 1 << 20;
 
-/// In longer parts, each failure takes much memory.
+/// In longer parts, the reductions of the other searches soon pay off.
 const LONG: usize = 1 << 10;
 const LONG_REGISTER_FAILURES: usize = 1 << 8;
 

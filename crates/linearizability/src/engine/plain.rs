@@ -14,7 +14,7 @@ use hashbrown::HashTable;
 const CHECK_PERIOD: u64 = 32;
 
 /// Frontiers are used if the bits of all operations take more words than this, and than a frontier.
-const WORDS_MAX: usize = 8;
+const WORDS_MAX: usize = 16;
 
 /// A placed operation, with the data for backtracking.
 #[derive(Debug, Clone, Copy)]

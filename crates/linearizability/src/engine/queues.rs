@@ -12,7 +12,7 @@
 use super::problem::Problem;
 use super::zones::{Core, Zones};
 use crate::QueueStep;
-use crate::hash::Map;
+use crate::hash::ByValue;
 use std::collections::VecDeque;
 
 /// `NEVER` is the time of an event that does not happen. `LATE` is the time of an event that may
@@ -31,6 +31,14 @@ struct Item {
     dequeued: (i64, i64),
     /// Whether the value was enqueued once, so that the dequeue is certain.
     is_unique: bool,
+}
+
+/// The enqueues of one value.
+#[derive(Debug, Clone, Copy, Default)]
+struct Enqueues {
+    count: u32,
+    /// The first one that has no dequeue yet.
+    next: Option<u32>,
 }
 
 /// The operations of a queue.
@@ -68,27 +76,30 @@ pub(crate) fn decide(problem: &Problem, steps: &[QueueStep]) -> Zones {
 impl Operations {
     /// Finds the dequeue of each value. An error without operations means that a guess failed.
     fn new(problem: &Problem, steps: &[QueueStep]) -> Result<Self, Option<Core>> {
-        let mut enqueues: Map<u32, VecDeque<u32>> = Map::default();
         let mut operations = Self { is_exact: true, ..Self::default() };
-        for (operation, step) in (0_u32..).zip(steps) {
+        let mut enqueues: ByValue<Enqueues> = ByValue::new(steps.len());
+        // For each enqueue, the next one of the same value.
+        let mut later = vec![None; problem.len()];
+        for (operation, step) in steps.iter().enumerate().rev() {
             if let QueueStep::Enqueue(value) = step {
-                let same = enqueues.entry(*value).or_default();
-                operations.is_exact &= same.is_empty();
-                same.push_back(operation);
+                let same = enqueues.of(*value);
+                let number = u32::try_from(operation).expect("a history is indexed in 31 bits");
+                later[operation] = same.next.replace(number);
+                same.count += 1;
+                operations.is_exact &= same.count == 1;
             }
         }
-        let counts: Map<u32, usize> =
-            enqueues.iter().map(|(value, same)| (*value, same.len())).collect();
         let mut dequeue_of = vec![None; problem.len()];
         for (operation, step) in (0_u32..).zip(steps) {
             match step {
                 QueueStep::Dequeue(value) => {
-                    let enqueue = enqueues.get_mut(value).and_then(VecDeque::pop_front);
-                    let Some(enqueue) = enqueue else {
+                    let next = &mut enqueues.of(*value).next;
+                    let Some(enqueue) = *next else {
                         // There are more dequeues of this value than enqueues.
                         let is_same = |other: &u32| steps[*other as usize] == *step;
                         return Err(Some((0..=operation).filter(is_same).collect()));
                     };
+                    *next = later[enqueue as usize];
                     dequeue_of[enqueue as usize] = Some(operation);
                 }
                 QueueStep::Empty => operations.empties.push(operation),
@@ -102,7 +113,8 @@ impl Operations {
             {
                 continue;
             }
-            let is_unique = matches!(step, QueueStep::Enqueue(value) if counts[value] == 1);
+            let is_unique =
+                matches!(step, QueueStep::Enqueue(value) if enqueues.of(*value).count == 1);
             let (call, returned) = (problem.call[index], problem.returned[index]);
             let dequeued = dequeue.map_or((NEVER, NEVER), |dequeue| {
                 let dequeue = dequeue as usize;

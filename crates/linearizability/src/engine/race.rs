@@ -14,12 +14,17 @@ use crate::Resource;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Runners {
     Both,
+    /// Like [`Runners::Both`], but the depth-first search runs alone while it makes progress.
+    DepthAhead,
     Breadth,
     Depth,
 }
 
 /// The steps of the first turn. Each later turn is twice as long.
 const TURN_STEPS: u64 = 1 << 10;
+
+/// A search that runs alone must explain a further return within this many steps.
+const ALONE_STEPS: u64 = 1 << 15;
 
 /// Decides `problem` with both searches.
 pub(crate) fn search<S: Space>(
@@ -46,6 +51,18 @@ fn take_turns<S: Space>(
         (runners != Runners::Depth).then(|| Breadth::new(Walker::new(problem, space)));
     let mut turn = TURN_STEPS;
     let mut placed = 0;
+    while runners == Runners::DepthAhead
+        && let Some(engine) = &mut depth
+    {
+        let progress = engine.run(space, meter, meter.steps.saturating_add(ALONE_STEPS));
+        let before = std::mem::replace(&mut placed, engine.placed());
+        match settle(progress, placed, true) {
+            Turn::Over(outcome) => return outcome,
+            Turn::Out => depth = None,
+            Turn::Next if placed == before => break,
+            Turn::Next => engine.forget(),
+        }
+    }
     loop {
         meter.bytes_max =
             if depth.is_some() && breadth.is_some() { bytes_max / 2 } else { bytes_max };

@@ -16,7 +16,7 @@ mod coverage;
 use super::problem::Problem;
 use super::zones::{Core, Zones};
 use crate::QueueStep;
-use crate::hash::Map;
+use crate::hash::ByValue;
 use coverage::Coverage;
 
 /// The number of guesses about pending pops. Each guess can leave further values without a hole.
@@ -89,10 +89,10 @@ impl Operations {
             *if event.is_return() { &mut span.returned } else { &mut span.call } = position;
         }
         // The push and the pop of each value.
-        let mut values: Map<u32, (u32, Option<u32>)> = Map::default();
+        let mut values: ByValue<(Option<u32>, Option<u32>)> = ByValue::new(steps.len());
         for (operation, step) in (0..).zip(steps) {
             if let QueueStep::Enqueue(value) = step
-                && values.insert(*value, (operation, None)).is_some()
+                && values.of(*value).0.replace(operation).is_some()
             {
                 return Err(None);
             }
@@ -101,8 +101,8 @@ impl Operations {
         for (&span, step) in spans.iter().zip(steps) {
             match step {
                 QueueStep::Dequeue(value) => {
-                    let (push, pop) = values.get_mut(value).ok_or_else(|| vec![span.operation])?;
-                    let push = spans[*push as usize];
+                    let (push, pop) = values.of(*value);
+                    let push = spans[push.ok_or_else(|| vec![span.operation])? as usize];
                     if pop.is_some() || span.returned < push.call {
                         let core = [push.operation, span.operation].into_iter().chain(*pop);
                         return Err(Some(core.collect()));
@@ -117,7 +117,7 @@ impl Operations {
         }
         let is_unpopped = |(span, step): &(&Span, &QueueStep)| {
             span.returned != usize::MAX
-                && matches!(step, QueueStep::Enqueue(value) if values[value].1.is_none())
+                && matches!(step, QueueStep::Enqueue(value) if values.of(*value).1.is_none())
         };
         operations.unpopped = spans.iter().zip(steps).filter(is_unpopped).map(|it| *it.0).collect();
         Ok(operations)

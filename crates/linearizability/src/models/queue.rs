@@ -61,6 +61,7 @@ pub(super) fn number_steps<'a, V: Eq + Hash + 'a>(
     moves: impl Iterator<Item = Move<'a, V>>,
 ) -> Vec<QueueStep> {
     let mut numbers: Map<&V, u32> = Map::default();
+    numbers.reserve(moves.size_hint().0 / 2);
     let mut number = |value| {
         let next = u32::try_from(numbers.len()).expect("a history is indexed in 31 bits");
         *numbers.entry(value).or_insert(next)

@@ -158,6 +158,7 @@ impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
         operations: &[&Operation<SetInput<V>, SetOutput<V>>],
     ) -> Option<Vec<SetStep>> {
         let mut numbers: Map<&V, u32> = Map::default();
+        numbers.reserve(operations.len());
         let mut number = |element| {
             let next = u32::try_from(numbers.len()).expect("memory for 2^32 elements");
             *numbers.entry(element).or_insert(next)

@@ -1,14 +1,14 @@
 //! The cost of a check fits the size of its history, and every search ends with its budget.
 
-use super::histories::Draw;
+use super::histories::{Busy, Draw};
 use crate::{
     Budget, Counter, CounterInput, History, Model, Recorder, Resource, Stack, StackInput, Stream,
     Verdict, check, check_order, explain,
 };
 use std::cell::Cell;
 
-#[test]
-fn a_long_counter_takes_little_memory() {
+/// A correct counter with this number of clients and of operations.
+fn busy_counter(size: (usize, usize)) -> Busy<CounterInput, Option<i64>> {
     let mut total = 0;
     let input =
         |draw: &mut Draw| if draw.chance(50) { CounterInput::Add(1) } else { CounterInput::Read };
@@ -16,10 +16,22 @@ fn a_long_counter_takes_little_memory() {
         total += i64::from(*input != CounterInput::Read);
         (*input == CounterInput::Read).then_some(total)
     };
-    let history = Draw::new("long counter").busy((10, 5_000), input, apply).then([]);
-    let budget = Budget { steps: 1_000_000, bytes: 12 << 20, stop: None };
+    Draw::new("long counter").busy(size, input, apply)
+}
+
+#[test]
+fn a_long_counter_takes_little_memory() {
+    let history = busy_counter((10, 5_000)).then([]);
+    let budget = Budget { steps: 100_000, bytes: 12 << 20, stop: None };
     let verdict = check(&Counter::default(), &history, &budget);
     assert!(matches!(verdict, Verdict::Linearizable(_)), "{verdict:?}");
+}
+
+#[test]
+fn a_long_counter_blames_its_stale_read() {
+    let history = busy_counter((5, 2_000)).then([(CounterInput::Read, Some(7))]);
+    let verdict = check(&Counter::default(), &history, &Budget::default());
+    assert!(matches!(verdict, Verdict::NotLinearizable(found) if found.culprits == [2_000]));
 }
 
 #[test]

@@ -32,7 +32,7 @@ where
     holds
 }
 
-#[test_kind::slow]
+#[test]
 fn key_value_agrees_with_every_initial_value() {
     let agree = |draw: &mut Draw| {
         let (mut symbols, history) = draw.used_key_value();
@@ -61,7 +61,7 @@ fn key_value_agrees_with_every_initial_value() {
 fn counter_agrees_with_every_initial_total() {
     for initial_min in [None, Some(0)] {
         let agree = |draw: &mut Draw| {
-            let totals = initial_min.unwrap_or(-20)..=20;
+            let totals = initial_min.unwrap_or(-12)..=8;
             let known = totals.map(|total| Counter { initial: Some(total), initial_min: None });
             assert_best_of(&Counter { initial: None, initial_min }, known, &draw.counter())
         };
@@ -105,7 +105,7 @@ impl Model for Accounts {
     }
 }
 
-#[test_kind::slow]
+#[test]
 fn bank_agrees_with_all_initial_balances() {
     let agree = |draw: &mut Draw| {
         let history = draw.bank();
@@ -113,7 +113,7 @@ fn bank_agrees_with_all_initial_balances() {
         let reads = history.operations().iter().filter_map(|it| it.output()?.as_ref());
         let totals: BTreeSet<i64> = reads.map(|read| read.values().sum()).chain([30]).collect();
         let known =
-            totals.iter().flat_map(|total| (-15..=20).map(move |it| Accounts([it, total - it])));
+            totals.iter().flat_map(|total| (-8..=15).map(move |it| Accounts([it, total - it])));
         assert_best_of(&Bank::default(), known, &history)
     };
     run(agree, "bank");

@@ -140,6 +140,12 @@ impl Depth {
         self.placed_max
     }
 
+    /// Forgets which configurations were visited, so that the memo stays small while the search
+    /// advances. If the search goes back, it visits them once more.
+    pub(crate) fn forget(&mut self) {
+        self.visited.clear();
+    }
+
     /// Postpones the latest configurations of a stack.
     fn postpone(&mut self, used: usize) {
         let size = self.walker.row_size();

@@ -33,7 +33,7 @@ fn a_unique_value_is_a_first_value_only_if_it_is_read_before_its_write() {
 }
 
 /// Brute force tries each pair of first values.
-#[test_kind::slow]
+#[test]
 fn open_keys_agree_with_brute_force_on_all_their_values() {
     let mut draw = Draw::new(7);
     let (mut open, mut held) = (0, 0);
