@@ -113,9 +113,11 @@ pub fn explain<M: Model>(
         budget: Budget { steps: budget.steps.min(EXPLAIN_STEPS_MAX), ..*budget },
         part: &part,
     };
+    // Each order of appends to an unknown value has a state of its own.
+    let small_max = if explainer.case.is_some() { RECENT } else { SMALL_MAX };
     let explanation = match view {
         Some(view)
-            if view.is_local && explainer.case.is_none() || explainer.returns.len() > SMALL_MAX =>
+            if view.is_local && explainer.case.is_none() || explainer.returns.len() > small_max =>
         {
             explainer.show_register(&problem, &view)
         }
@@ -196,8 +198,8 @@ impl<M: Model> Explainer<'_, '_, M> {
         if !self.core.is_empty() {
             shown = self.fail(&mut local, self.core.clone());
         }
-        if let Some(shown) = shown.as_mut().filter(|_| is_set()) {
-            // The empty set says nothing about a read, because the adds of its elements are left out.
+        if let Some(shown) = &mut shown {
+            // The initial state says nothing here, because all earlier operations are left out.
             shown.failures.retain(|failure| !failure.path.operations.is_empty());
         }
         local.start = Start::Initial;

@@ -143,6 +143,8 @@ struct Count {
     removed: usize,
     /// The number of copies that some later operation shows to be gone.
     gone: usize,
+    /// Whether the value was removed before any operation began to add it.
+    is_early: bool,
 }
 
 /// The elements of a queue that are wrong.
@@ -177,6 +179,17 @@ fn of_moves<V: Ord + Hash + Debug>(
     for value in moves.iter().filter(|it| it.returned < gone_before).filter_map(|it| it.added) {
         counts.entry(value).or_default().gone += 1;
     }
+    let mut first_calls: Map<&V, i64> = Map::default();
+    for (value, call) in moves.iter().filter_map(|it| Some((it.added?, it.call))) {
+        first_calls.entry(value).or_insert(call);
+    }
+    for it in moves.iter().filter(|it| it.added.is_none()) {
+        if let Some(Some(value)) = it.output
+            && first_calls.get(value).is_some_and(|call| it.returned < *call)
+        {
+            counts.entry(value).or_default().is_early = true;
+        }
+    }
     let mut named: Vec<(&V, Count)> = counts.into_iter().collect();
     named.sort_unstable_by_key(|(value, _)| *value);
     let line = |title: &str, is_in: fn(&Count) -> bool| {
@@ -194,6 +207,7 @@ fn of_moves<V: Ord + Hash + Debug>(
             it.added > 0 && it.removed > it.added
         }),
         line(&format!("{removed}, but never {added}"), |it| it.added == 0),
+        line(&format!("{removed} before it was {added}"), |it| it.is_early),
     ];
     lines.into_iter().flatten().collect()
 }

@@ -63,6 +63,8 @@ fn queues_and_stacks_name_lost_elements() {
     let pops = [(40, Some(3)), (50, Some(9)), (60, None)].map(|it| (it.0, StackInput::Pop, it.1));
     let found = texts(&Stack::default(), pushes.chain(pops));
     assert_eq!(found[..2], ["lost: 1, 2", "popped, but never pushed: 9"]);
+    let early = [(0, StackInput::Pop, Some(1)), (10, StackInput::Push(1), None)];
+    assert_eq!(texts(&Stack::default(), early)[0], "popped before it was pushed: 1");
 }
 
 #[test]
