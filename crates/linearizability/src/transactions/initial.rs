@@ -37,8 +37,10 @@ impl History {
     /// added. A level then holds if it holds for some first values.
     ///
     /// A key may start with a value or with elements that no transaction wrote. A register may also
-    /// start with a value that is written later, if its values repeat, or if a read returned that
-    /// value before the write began.
+    /// start with a value that is written several times. A value that is written only once counts
+    /// if a read of it began before any write to the register had returned, and if either the
+    /// register's other values repeat or the read returned before that one write began. Any later
+    /// read of such a value is attributed to the write, even at a level without real-time order.
     ///
     /// Returns the keys whose first value or elements follow from the reads.
     pub fn set_initial_unknown(&mut self) -> Vec<(u64, Vec<u64>)> {

@@ -32,7 +32,7 @@ fn a_unique_value_is_a_first_value_only_if_it_is_read_before_its_write() {
     assert_eq!(Checker::new(&history).holds(Level::ReadCommitted), Some(false));
 }
 
-/// Brute force tries each pair of first values.
+/// Brute force tries each pair of the first values that the checker considers.
 #[test]
 fn open_keys_agree_with_brute_force_on_all_their_values() {
     let mut draw = Draw::new(7);
@@ -61,6 +61,37 @@ fn open_keys_agree_with_brute_force_on_all_their_values() {
         held += u64::from(survey.verdict.holds());
     }
     assert!(open / 20 < held && held < open, "{held} of {open} hold");
+}
+
+/// With real-time order, a key whose values repeat may start with any of them. Brute force tries
+/// all values, so it notices a value that the checker leaves out.
+#[test]
+fn strict_serializability_agrees_with_brute_force_on_all_repeating_values() {
+    let (mut draw, level) = (Draw::new(8), Level::StrictSerializable);
+    let (mut count, mut held) = (0, 0);
+    while count < histories() {
+        let record = Record { initial: None, ..draw.record(Keys::Repeated) };
+        // The value of an aborted write is a first value only if it is read before that write.
+        let has_aborts = record.transactions.iter().any(|it| it.outcome == Outcome::Aborted);
+        if has_aborts || !(repeats(&record, 0) && repeats(&record, 1)) {
+            continue;
+        }
+        count += 1;
+        let mut pairs = (0..3).flat_map(|a| (0..3).map(move |b| [Some(a), Some(b)]));
+        let holds = pairs.any(|pair| brute_force::satisfies(&starting_with(&record, pair), level));
+        let mut history = record.add_to(History::new());
+        history.set_initial_unknown();
+        assert_eq!(Checker::new(&history).holds(level), Some(holds), "{record:?}");
+        held += u64::from(holds);
+    }
+    assert!(count / 20 < held && held < count, "{held} of {count} hold");
+}
+
+/// Whether one of the three values of the record is written twice to a key.
+fn repeats(record: &Record, key: u64) -> bool {
+    let accesses = record.transactions.iter().flat_map(|it| &it.accesses);
+    (0..3)
+        .any(|value| accesses.clone().filter(|it| **it == (key, Access::Write(value))).count() > 1)
 }
 
 /// Renames the values of each key so that its first value is 9, the first value of the record.
