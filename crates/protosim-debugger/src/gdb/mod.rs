@@ -9,6 +9,7 @@
 
 mod arch;
 mod cursor;
+mod owner;
 mod remote;
 mod replay;
 mod timeline;
@@ -109,8 +110,7 @@ fn accept(process_list: &str, sysroot: &str, now: Time) -> io::Result<TcpStream>
         format::time(now),
         listener.local_addr()?
     ));
-    let (stream, _) = listener.accept()?;
-    Ok(stream)
+    owner::accept_own(&listener)
 }
 
 /// Splits the value of `--gdb` into a machine and the number of a process.
