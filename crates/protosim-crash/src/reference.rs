@@ -28,6 +28,8 @@ pub(crate) struct Completed {
     pub(crate) state: Outcome,
     /// Whether `--state` has looked at the command's output.
     pub(crate) reads_output: bool,
+    /// Whether `--state` has looked at a file that the command has changed.
+    pub(crate) reads_changes: bool,
 }
 
 #[derive(Debug)]
@@ -189,7 +191,8 @@ impl Reference {
         let disk = self.disk(&mut machine);
         let Checked { run, lookups, .. } = self.checkers.state.run(&mut machine, &disk)?;
         let reads_output = lookups.contains(OUTPUT_FILE);
-        Ok(Rc::new(Completed { command, disk, state: run.outcome, reads_output }))
+        let reads_changes = disk.changes.keys().any(|path| lookups.first_use(path, true).is_some());
+        Ok(Rc::new(Completed { command, disk, state: run.outcome, reads_output, reads_changes }))
     }
 }
 

@@ -46,6 +46,8 @@ impl Scope {
         roots.extend(variable("HOME").map(|path| (path, Role::Data)));
         // The `go` command counts each of its runs there.
         roots.extend(variable("HOME").map(|home| (home + "/.config/go/telemetry", Role::Ignored)));
+        // npm writes a debug log for each of its runs.
+        roots.extend(variable("HOME").map(|home| (home + "/.npm/_logs", Role::Ignored)));
         roots.push((directory.clone(), Role::Data));
         roots.push((OUTPUT_FILE.to_owned(), Role::Ignored));
         roots.extend(ignored.iter().map(|path| (absolute(&directory, path), Role::Ignored)));
@@ -82,9 +84,9 @@ impl Scope {
     }
 }
 
-/// Such as `.cache`, `.ruff_cache` and `__pycache__`, and the debug logs of npm.
+/// Such as `.cache`, `.ruff_cache` and `__pycache__`.
 fn is_cache(name: &str) -> bool {
-    matches!(name, "__pycache__" | "_logs") || name.starts_with('.') && name.ends_with("cache")
+    name == "__pycache__" || name.starts_with('.') && name.ends_with("cache")
 }
 
 /// The rest of `path`, if it is `directory` or lies below it.
@@ -115,7 +117,7 @@ mod tests {
     fn temporary_directories_caches_and_ignored_paths_are_not_data() {
         let scope = test_with("--ignore log --ignore ../history").scope;
         for (role, paths) in [
-            (Role::Data, ["f", "log2", "cache/f", "/tmpfile"]),
+            (Role::Data, ["_logs/f", "log2", "cache/f", "/tmpfile"]),
             (Role::Temporary, ["/tmp/f", "/var/tmp/f", "/run/lock", "/dev/shm/f"]),
             (Role::Ignored, ["log/today", "/home/me/history", ".ruff_cache/f", "a/__pycache__/f"]),
         ] {

@@ -266,6 +266,8 @@ fn useless_tests_do_not_pass() {
     crash(&project, "", "echo why >&2; exit 3").has(exit::BAD_INPUT, &["code 3", "| why"]);
     crash(&project, "--state false", ": >h").has(exit::BAD_INPUT, &["`--state` exits"]);
     crash(&project, "--durable --state :", ": >h").has(exit::UNKNOWN, &["needs a `--state`"]);
+    crash(&project, "--state \"cat ff | cat\"", "echo new >f")
+        .has(exit::UNKNOWN, &["looks at none of the files", "`f`"]);
     crash(&project, "", "sleep 999").has(exit::BAD_INPUT, &["hangs", "--timeout"]);
 }
 

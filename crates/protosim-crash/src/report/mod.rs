@@ -174,6 +174,14 @@ fn shortcoming(tester: &Tester, ledger: &Ledger) -> Option<String> {
     if test.spec.durable && reference.is_state_blind() {
         return Some("`--durable` needs a `--state` whose output the command changes".to_owned());
     }
+    if reference.is_state_blind() && !reference.new.reads_changes {
+        let changed = reference.new.disk.changes.keys().next().map(|path| test.scope.short(path));
+        return Some(format!(
+            "`--state` looks at none of the files that the command changes, such as `{}`: check \
+             its paths",
+            changed.unwrap_or_default()
+        ));
+    }
     // One slice may have no work if the others have it all.
     (ledger.trials.is_empty() && !ledger.agenda.has_other_slices())
         .then(|| "the chosen faults cannot fail any call".to_owned())
