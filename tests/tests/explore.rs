@@ -30,6 +30,15 @@ fn resumed_exploration_has_the_result_of_a_whole_one() {
     }
 }
 
+#[test]
+fn exploration_that_runs_out_of_time_is_partial() {
+    let directory = tempfile::tempdir().unwrap();
+    let explore =
+        ["explore", "--faults", "3", "--duration", "1s", "--seeds", "1..2", "--jobs", "1"];
+    let done = command::run_in(directory.path(), &explore);
+    assert!(done.code == 0 && done.printed.starts_with("PARTIAL"), "{done:?}");
+}
+
 #[test_kind::slow]
 fn faults_after_inputs_find_everything() {
     let directory = tempfile::tempdir().unwrap();

@@ -322,8 +322,11 @@ fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, known: &Known) -> Str
         (true, _) if record.exit_code == INTERRUPTED => {
             Palette::Ansi.verdict(Tone::Warning, "INTERRUPTED")
         }
-        (true, 0) if !record.effects.is_vacuous() => Palette::Ansi.verdict(Tone::Success, "PASS"),
-        (true, _) => Palette::Ansi.verdict(Tone::Warning, "UNKNOWN"),
+        (true, unknown) if unknown > 0 || record.effects.is_vacuous() => {
+            Palette::Ansi.verdict(Tone::Warning, "UNKNOWN")
+        }
+        (true, _) if !record.complete => Palette::Ansi.verdict(Tone::Warning, "PARTIAL"),
+        (true, _) => Palette::Ansi.verdict(Tone::Success, "PASS"),
     };
     let mut text = format!(
         "{verdict}  {} with faults, from {}, in {}\n\n",
