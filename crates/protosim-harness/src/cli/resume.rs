@@ -2,7 +2,8 @@
 //!
 //! A *shard* holds the results of one build for consecutive seeds. The same build continues its
 //! shard. A new build starts another one at the next seed, so results of different builds are never
-//! mixed.
+//! mixed. If other builds have left no seed, a new build starts over: their results say nothing
+//! about it.
 
 use std::path::Path;
 
@@ -20,11 +21,11 @@ pub(super) struct Shards {
 
 impl Shards {
     /// A sweep that fills the empty `shard`, or continues the results in the directory `resumed`.
-    pub(super) fn new(mut shard: Shard, resumed: Option<&Path>) -> Result<Self, CliError> {
+    pub(super) fn new(shard: Shard, resumed: Option<&Path>) -> Result<Self, CliError> {
         let Some(directory) = resumed else {
             return Ok(Self { earlier: Vec::new(), current: shard });
         };
-        let mut earlier = Results::read(directory)?.shards;
+        let earlier = Results::read(directory)?.shards;
 
         let plan = |shard: &Shard| (shard.settings, shard.whole.clone(), shard.seeds.end);
         if let Some(other) = earlier.iter().find(|other| plan(other) != plan(&shard)) {
@@ -40,6 +41,11 @@ impl Shards {
             );
         }
 
+        Ok(Self::after(earlier, shard))
+    }
+
+    /// A sweep that continues the `earlier` results of the same seeds with the build of `shard`.
+    fn after(mut earlier: Vec<Shard>, mut shard: Shard) -> Self {
         for other in &mut earlier {
             // The cancelled seeds come next, and resolve these.
             other.suspicions.clear();
@@ -48,18 +54,48 @@ impl Shards {
         let can_continue = |other: &Shard| other.build == shard.build && other.done().end == next;
         match earlier.iter().position(can_continue) {
             Some(index) => shard = Shard { is_finished: false, ..earlier.swap_remove(index) },
+            None if next == shard.seeds.end => earlier.clear(),
             None => shard.seeds.start = next,
         }
         for other in &mut earlier {
             // The new build replays the regressions again.
             other.regressions = None;
         }
-        Ok(Self { earlier, current: shard })
+        Self { earlier, current: shard }
     }
 
     /// The results up to now.
     pub(super) fn results(&self) -> Results {
         let shards = [&self.earlier[..], std::slice::from_ref(&self.current)].concat();
         Results::join(shards).expect("each build has continued where the last one ended")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Resumes a sweep of ten seeds with this build, after the build `old` has run some of them.
+    fn resumed(build: &str, done: u64) -> Shards {
+        let shard = |build: &str| Shard {
+            build: build.to_owned(),
+            seeds: 0..10,
+            whole: 0..10,
+            ..Shard::default()
+        };
+        let mut old = shard("old");
+        old.summary.seeds = done;
+        Shards::after(vec![old], shard(build))
+    }
+
+    #[test]
+    fn a_new_build_continues_a_sweep_but_repeats_a_finished_one() {
+        let continued = resumed("new", 4);
+        assert_eq!((continued.earlier.len(), continued.current.seeds), (1, 4..10));
+
+        let repeated = resumed("new", 10);
+        assert_eq!((repeated.earlier.len(), repeated.current.seeds), (0, 0..10));
+
+        assert_eq!(resumed("old", 10).current.done(), 0..10);
     }
 }
