@@ -86,6 +86,8 @@ pub(super) struct SuiteRunner {
     has_run_tests: bool,
     /// Why the test runner has rejected its command line.
     usage_error: Option<String>,
+    /// A test that has failed according to the output, although the command has succeeded.
+    pub(super) hidden_failure: Option<String>,
     /// Whether the suite's runner would start a process for each test, and perhaps several at once.
     pub(super) has_process_per_test: bool,
     pub(super) exposure: Exposure,
@@ -220,6 +222,14 @@ impl SuiteRunner {
         {
             tests = written;
             is_complete = true;
+        }
+        // The exit code of an arbitrary command need not be that of its runner, as with `| tee`.
+        if !is_complete
+            && exited.is_success()
+            && let Some(mut test) = running.console.lasting_failure()
+        {
+            test.redact(&machine.supervisor.config.secrets);
+            self.hidden_failure.get_or_insert(test.name);
         }
         let ignores_exit = self.amend(running, &mut tests);
         self.names_tests |=

@@ -124,6 +124,11 @@ impl Console {
         tests
     }
 
+    /// A test that has failed, and that the output never shows as passing.
+    pub(super) fn lasting_failure(&self) -> Option<Test> {
+        self.failed_tests().into_iter().find(|test| !self.others.has_passed(&test.name))
+    }
+
     fn failed_tests(&self) -> Vec<Test> {
         let mut tests = Vec::new();
         for name in &self.failed {

@@ -388,6 +388,12 @@ impl Coordinator for SuiteRun {
             {
                 judgement.unknown = Some(format!("no test ran: {reason}"));
             }
+            if let Some(test) = &runner.hidden_failure {
+                judgement.unknown = Some(format!(
+                    "the output says that `{test}` failed, but the command exited with 0. Remove \
+                     any pipe that hides the runner's exit code, or let it write JUnit XML"
+                ));
+            }
         }
         // A test that fails under any other fault is not flaky.
         if self.config.faults.kinds == [FaultKind::Delay] {
