@@ -116,7 +116,8 @@ impl Search for Programs {
     }
 
     fn required_marks(cluster: &Arc<Cluster>) -> Vec<&'static str> {
-        cluster.marks.iter().map(|(name, _)| *name).collect()
+        let of_workloads = cluster.workloads.iter().flat_map(|workload| workload.required_marks());
+        cluster.marks.iter().map(|(name, _)| *name).chain(of_workloads).collect()
     }
 
     fn record(cluster: &Arc<Cluster>, section: &mut Section) {

@@ -125,6 +125,11 @@ pub trait Workload: Debug + Send + Sync {
         None
     }
 
+    /// The marks that some run of a sweep must reach, because otherwise nothing was checked.
+    fn required_marks(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     /// Whether the workload's coordinator calls [`Simulation::twin`]. That costs one more fork in
     /// each run.
     fn needs_twins(&self) -> bool {

@@ -108,6 +108,7 @@ impl Prepared {
         for (word, (name, value)) in settings.step_by(2).zip(&options.config.parameters) {
             *word = format!("{name}={value}");
         }
+        system.home = options.config.path.parent().map(std::path::Path::to_owned);
         Ok(Self { cluster, system, subcommand, out: options.out, is_cold, recording })
     }
 

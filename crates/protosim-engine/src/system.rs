@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::ops::Deref;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::command;
@@ -70,6 +71,8 @@ pub struct System {
     /// Gives the command of a stored scenario the form of [`Self::tested_command`], which has
     /// placeholders for the secrets of the present environment.
     pub conceal_command: fn(String) -> String,
+    /// The directory of the file that describes the system, which may have regressions too.
+    pub home: Option<PathBuf>,
     /// Further options for the second process, in which a sweep repeats some seeds.
     pub cross_check_options: Vec<&'static str>,
     /// How explanations present the steps of a node.
@@ -158,6 +161,7 @@ impl System {
             may_reuse: false,
             tested_command: None,
             conceal_command: std::convert::identity,
+            home: None,
             wait_max: None,
             purpose: Purpose::default(),
             is_trial: false,

@@ -38,6 +38,29 @@ fn each_test_has_its_own_result() {
 }
 
 #[test]
+fn failure_behind_a_successful_exit_has_no_verdict_unless_the_test_passes_later() {
+    let project = beside_idle_machine("cat output");
+    project.write("output", "--- FAIL: TestPool (0.00s)\n");
+    project.run(CALM).has(exit::UNKNOWN, &["`TestPool` failed, but the command exited with 0"]);
+
+    project.write("output", "--- FAIL: TestPool (0.00s)\n--- PASS: TestPool (0.00s)\n");
+    project.run(CALM).exits(exit::OK);
+}
+
+#[test]
+fn regressions_beside_the_configuration_are_replayed_from_another_directory() {
+    let project = Project::empty("parent");
+    project.write(
+        "a/protosim.toml",
+        "machines.idle.run = 'sleep 999'\nworkload.suite.command = 'true'",
+    );
+    project.write("a/regressions/one.json", r#"{"format": 1, "steps": []}"#);
+    project
+        .run("sweep --config a/protosim.toml --seeds 0..1 --profile calm --jobs 1")
+        .has(exit::OK, &["1 replayed"]);
+}
+
+#[test]
 fn service_can_be_the_suite_and_its_failure_records_the_image() {
     let services =
         format!("{IDLE}\n  tests: {{<<: *sh, command: [echo /seed/*; exit 4], profiles: [t]}}");

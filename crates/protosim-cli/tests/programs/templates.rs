@@ -266,6 +266,15 @@ fn run_in_which_all_commands_are_errors_has_a_caveat() {
 }
 
 #[test]
+fn sweep_whose_dumps_are_all_errors_has_no_verdict() {
+    let project = store("", "", "", "");
+    project.edit_config("'get {id}'", "'no {id}'");
+    project
+        .run("sweep --seeds 0..1 --profile calm --jobs 1")
+        .has(exit::UNKNOWN, &["never reached `a dump command without an error`"]);
+}
+
+#[test]
 fn stop_may_leave_a_sequence_between_two_commands_of_a_batch() {
     let project = store("", "", "", "");
     let kill = [stop("kill", "40ms")];

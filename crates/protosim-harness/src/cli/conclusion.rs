@@ -3,7 +3,7 @@
 //! Only one failure of each signature is explained. The results go to stdout, to HTML, JSON and
 //! `JUnit` files, and to GitHub Actions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use protosim_engine::engine::Span;
@@ -156,6 +156,13 @@ impl Conclusion<'_> {
         for shard in &results.shards {
             context.costs.merge(&shard.costs);
             context.suspicions.extend_from_slice(&shard.suspicions);
+        }
+        // A build is unknown if the run that identifies it was cut short.
+        let builds = results.shards.iter().map(|shard| &shard.build);
+        context.builds = BTreeSet::from_iter(builds.filter(|build| !build.is_empty())).len();
+        // Another slice may reach a mark, so only `merge` can miss one.
+        if !self.is_slice {
+            context.unreached = summary.unreached(&system.required_marks);
         }
         context.regressions = results.regressions();
         context.growth = results.shards.iter().filter_map(|shard| shard.growth.clone()).collect();

@@ -209,15 +209,25 @@ impl SweepArgs {
         if self.no_regressions || self.count_failures || is_later_slice {
             return Ok(None);
         }
-        let stored = Some(Path::new(system.names().scenarios)).filter(|stored| stored.is_dir());
-        let Some(directory) = self.regressions.as_deref().or(stored) else { return Ok(None) };
-        let mut scenarios = Vec::new();
-        let listing = regressions::list(directory)?;
-        for note in &listing.notes {
-            print_diagnostic(note);
+        let directories = match &self.regressions {
+            Some(directory) => vec![directory.clone()],
+            None => default_regressions(system),
+        };
+        if directories.is_empty() {
+            return Ok(None);
         }
+        let mut files = Vec::new();
+        for directory in directories {
+            let listing = regressions::list(&directory)?;
+            for note in &listing.notes {
+                print_diagnostic(note);
+            }
+            files.extend(listing.files);
+        }
+
+        let mut scenarios = Vec::new();
         let own = system.tested_command.clone().map_or(Owner::System, Owner::Command);
-        for path in listing.files {
+        for path in files {
             let owner = match Owner::of(&path)? {
                 Owner::Command(line) => Owner::Command((system.conceal_command)(line)),
                 owner @ (Owner::System | Owner::Crash) => owner,
@@ -234,6 +244,16 @@ impl SweepArgs {
         }
         Ok(Some(scenarios))
     }
+}
+
+/// The directories of stored scenarios: in the working directory, and beside the configuration.
+fn default_regressions(system: &System) -> Vec<PathBuf> {
+    let name = Path::new(system.names().scenarios);
+    let mut directories = vec![name.to_owned()];
+    directories.extend(system.home.iter().map(|home| home.join(name)));
+    directories.retain(|directory| directory.is_dir());
+    directories.dedup_by_key(|directory| directory.canonicalize().ok());
+    directories
 }
 
 /// Runs the command. Returns its exit code.

@@ -356,6 +356,14 @@ impl Summary {
         self.passed > 0 && self.effects.is_vacuous()
     }
 
+    /// Names those of the `required` marks that no run has reached, if seeds have passed.
+    pub(crate) fn unreached(&self, required: &[&str]) -> Option<String> {
+        let mut missed = required.to_vec();
+        missed.retain(|name| self.coverage.of(name) == 0);
+        (self.passed > 0 && !missed.is_empty())
+            .then(|| format!("never reached `{}`", missed.join("`, `")))
+    }
+
     /// Whether the summary has no seed, or only one without any fault.
     #[must_use]
     pub fn has_tested_nothing(&self) -> bool {

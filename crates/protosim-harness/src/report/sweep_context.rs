@@ -39,6 +39,10 @@ pub struct SweepContext {
     pub warnings: Known,
     /// What the command adds to the reports.
     pub additions: Additions,
+    /// The number of different builds whose results were resumed or merged.
+    pub builds: usize,
+    /// Why the seeds that passed prove nothing, if no run has reached a required mark.
+    pub unreached: Option<String>,
     /// The planned seeds that were not run.
     pub missing: Vec<String>,
     /// A failing seed that ran differently when it was replayed.
@@ -104,6 +108,7 @@ impl SweepContext {
             || self.has_stuck_seed(summary)
             || !self.suspicions.is_empty()
             || self.additions.has_judged_nothing
+            || self.unreached.is_some()
     }
 
     fn has_stuck_seed(&self, summary: &Summary) -> bool {
@@ -157,7 +162,7 @@ impl SweepContext {
         } else if self.additions.has_judged_nothing {
             Some("nothing was judged")
         } else {
-            None
+            self.unreached.as_deref()
         }
     }
 

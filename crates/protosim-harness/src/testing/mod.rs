@@ -369,14 +369,10 @@ impl Sweep {
             let remedy = "run more seeds, allow other faults, or use the calm profile";
             return Err(Failed::because(format!("{seeds} passed, but {VACUOUS}: {remedy}")));
         }
-        let mut missed = self.system.required_marks.clone();
-        missed.retain(|name| summary.coverage.of(name) == 0);
-        if missed.is_empty() {
+        let Some(unreached) = summary.unreached(&self.system.required_marks) else {
             return Ok(summary);
-        }
-        let seeds = count(summary.seeds);
-        let missed = missed.join("`, `");
-        Err(Failed::because(format!("{seeds} seeds passed, but never reached `{missed}`")))
+        };
+        Err(Failed::because(format!("{} seeds passed, but {unreached}", count(summary.seeds))))
     }
 
     /// The scenario of a seed, unless the settings are invalid.

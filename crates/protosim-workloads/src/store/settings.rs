@@ -43,6 +43,12 @@ impl Store {
     /// The mark that counts the dumps that are compared.
     pub(crate) const COMPARISON: &str = "comparison";
 
+    /// The mark of a run in which some command of the templates has succeeded.
+    pub(crate) const COMMAND_SUCCEEDS: &str = "a command without an error";
+
+    /// The mark of a run in which some command of a dump has succeeded.
+    pub(crate) const DUMP_SUCCEEDS: &str = "a dump command without an error";
+
     /// Whether the success of this command makes it and all earlier batches durable.
     pub(crate) fn is_barrier(&self, command: &Command) -> bool {
         self.templates.barriers.iter().any(|template| command.is_instance_of(template))

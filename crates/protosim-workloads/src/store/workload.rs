@@ -106,6 +106,14 @@ impl Workload for StoreWorkload {
         Some(small(seeds.min(SEEDS_PER_BOOT_MAX)))
     }
 
+    fn required_marks(&self) -> Vec<&'static str> {
+        let mut marks = vec![Store::COMMAND_SUCCEEDS];
+        if !self.store.dump.is_empty() {
+            marks.push(Store::DUMP_SUCCEEDS);
+        }
+        marks
+    }
+
     fn needs_twins(&self) -> bool {
         true
     }

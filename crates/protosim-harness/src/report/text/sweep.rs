@@ -38,6 +38,9 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     let [passed, failed, unknown] = [summary.passed, summary.failed, summary.unknown].map(count);
     let label = if is_about_tests { "runs" } else { "verdicts" };
     line(label, format!("{passed} passed · {failed} failed{known} · {unknown} unknown"));
+    if context.builds > 1 {
+        line("builds", format!("these are the results of {} different builds", context.builds));
+    }
     if summary.with_caveats > 0 {
         line(
             "caveats",

@@ -533,6 +533,7 @@ impl StoreCoordinator {
         {
             run.waive("the state: every dump command failed");
         }
+        mark_success(run, Store::DUMP_SUCCEEDS, responses);
         let limit = self.config.recovery_timeout();
         let mut dump = self.read_dump(responses);
         let mut is_done = dump.is_ok();
@@ -641,6 +642,7 @@ impl StoreCoordinator {
                 monitor.mark(intern(&format!("{ERROR}{gist}")));
             }
         }
+        mark_success(run, Store::COMMAND_SUCCEEDS, &responses);
 
         self.journal.responses.push(responses);
         self.waiting_since = run.world.now();
@@ -669,6 +671,12 @@ impl StoreCoordinator {
             };
         }
         Ok(dump)
+    }
+}
+
+fn mark_success(run: &mut Run<'_>, mark: &'static str, responses: &[Response]) {
+    if responses.iter().any(|response| matches!(response.outcome, Reply::Ok(_))) {
+        run.world.monitor_mut().mark(mark);
     }
 }
 
