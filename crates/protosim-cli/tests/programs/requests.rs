@@ -33,6 +33,20 @@ fn double_click_loses_an_update_in_sqlite() {
 }
 
 #[test_kind::slow]
+fn secret_in_a_path_stays_out_of_the_name_of_its_route() {
+    let project = likes("", &format!("{LIKE}/$HOOK_TOKEN"));
+    project.append_config("environment.HOOK_TOKEN = 'marker-hook'");
+    let output = project.run("sweep --seeds 0..1 --out out");
+    output.has(exit::BAD_HISTORY, &["POST /like/*"]);
+    crate::secrets::saved(&project, &output);
+
+    let scenario = project.shell("cat out/failures/*/scenario.json").text;
+    assert!(scenario.contains("POST /like/* #1"), "{scenario}");
+    project.write("plain.json", scenario.replace("/like/*", "/like/marker-hook"));
+    project.run("replay plain.json").exits(exit::BAD_HISTORY);
+}
+
+#[test_kind::slow]
 fn stored_race_replays_until_it_is_fixed() {
     let project = likes("wal", &format!("./send POST /reset; {LIKE}; ./send POST /reset"));
     project.run("sweep --out out").has(exit::BAD_HISTORY, &["(posts in POST /like)"]);

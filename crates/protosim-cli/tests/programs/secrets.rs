@@ -5,7 +5,7 @@ use crate::support::{Output, Project, exit};
 /// Asserts that the output has no secret, and that no file below `out` has one, including the
 /// compressed data of its pages. Returns the text of all those files.
 #[track_caller]
-fn saved(project: &Project, output: &Output) -> String {
+pub(crate) fn saved(project: &Project, output: &Output) -> String {
     output.lacks("marker");
     let files = project.shell(
         "set -e; find out -type f -exec cat {} +

@@ -22,7 +22,7 @@ use super::bookkeeping::Bookkeeping;
 use super::borrowing::borrow;
 use super::compare::Comparer;
 use super::lookups::Lookups;
-use super::plan::{Case, Plan, first_cases};
+use super::plan::{Case, Plan, first_cases, names};
 use super::proxy::{Command, Target, TrialProxy};
 use super::recording::{Exchange, Recorder, Recording, Server};
 use super::repetition::Repetition;
@@ -38,11 +38,13 @@ pub(super) fn open(boot: Snapshot, calm: Scenario, run: &mut Simulation) -> Box<
     let config = Arc::clone(boot.config());
     let repetition = Repetition::record(boot, calm, run);
     let mut recording = run.observer::<Recorder>().recording.clone();
+    let plain_names = names(&recording.exchanges);
+    recording.hide_in_routes(&config.secrets);
     let bookkeeping = Bookkeeping::of(&recording.exchanges);
     for statement in recording.exchanges.iter_mut().flat_map(|each| &mut each.statements) {
         bookkeeping.discount(statement);
     }
-    let mut plan = Plan::of(&recording);
+    let mut plan = Plan { plain_names, ..Plan::of(&recording) };
     if config.command.is_some() {
         if let Some(violation) = run.first_violation() {
             let headline = &violation.message.headline;
@@ -175,7 +177,8 @@ impl RequestLab {
     }
 
     fn find(&self, name: &String) -> Result<usize> {
-        let index = self.plan.names.iter().position(|other| other == name);
+        let among = |names: &[String]| names.iter().position(|other| other == name);
+        let index = among(&self.plan.names).or_else(|| among(&self.plan.plain_names));
         index.ok_or_else(|| Conclusion::unknown(format!("the suite does not send `{name}`")).into())
     }
 

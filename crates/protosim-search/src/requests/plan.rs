@@ -49,6 +49,8 @@ pub(crate) struct Plan {
     pub(crate) pairs: Vec<RequestPair>,
     /// The name of each exchange.
     pub(crate) names: Vec<String>,
+    /// The same names with any secrets in their routes, as the scenarios of version 0.2.0 have them.
+    pub(crate) plain_names: Vec<String>,
     /// The test of each exchange that a case may have, by their indexes.
     pub(crate) tests: BTreeMap<usize, usize>,
     /// The tables that any request has used.
@@ -168,7 +170,7 @@ impl Plan {
             notes.insert("skipped: the requests over HTTPS or HTTP/2".to_owned());
         }
         let routes = successful.map(|writer| writer.route.clone()).collect();
-        Self { cases, pairs, names, tests, tables, routes, notes, caveat: None }
+        Self { cases, pairs, names, tests, tables, routes, notes, ..Self::default() }
     }
 }
 
@@ -185,7 +187,8 @@ pub(crate) fn first_cases(cases: &[Case]) -> usize {
     (double_clicks + FIRST_CASES_PER_ROUTE * routes.len()).max(FIRST_CASES_MIN).min(cases.len())
 }
 
-fn names(exchanges: &[Exchange]) -> Vec<String> {
+/// The route of each exchange, with its number among those of that route.
+pub(super) fn names(exchanges: &[Exchange]) -> Vec<String> {
     let mut counts = BTreeMap::<String, u32>::new();
     let mut names = Vec::new();
     for exchange in exchanges {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 use std::rc::Rc;
 
+use protosim_cluster::config::Secrets;
 use protosim_cluster::machine::Event as MachineEvent;
 use protosim_cluster::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 use protosim_cluster::suite::{RunnerVersion, UnattachedPlugin};
@@ -240,6 +241,18 @@ impl Observer for Recorder {
 }
 
 impl Recording {
+    /// Makes each segment of a path that has a secret a parameter, which its route shows as `*`.
+    pub(super) fn hide_in_routes(&mut self, secrets: &Secrets) {
+        for exchange in &mut self.exchanges {
+            let segments = exchange.request.path().split('/');
+            let secret = segments.filter(|segment| secrets.redacted(segment) != *segment);
+            let secret = Vec::from_iter(secret.map(str::to_owned));
+            if !secret.is_empty() {
+                Rc::make_mut(&mut exchange.request).parameters.extend(secret);
+            }
+        }
+    }
+
     /// Whether most writes go to an application in the suite's process. A suite may have both kinds,
     /// if only because one of them sets up a mock.
     pub(crate) fn is_in_process(&self) -> bool {
