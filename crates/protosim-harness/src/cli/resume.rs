@@ -2,7 +2,7 @@
 //!
 //! A *shard* holds the results of one build for consecutive seeds. The same build continues its
 //! shard. A new build starts another one at the next seed, so results of different builds are never
-//! mixed. If other builds have left no seed, a new build starts over: their results say nothing
+//! mixed. If other builds have left no seed, a new build is refused: their results say nothing
 //! about it.
 
 use std::path::Path;
@@ -41,11 +41,16 @@ impl Shards {
             );
         }
 
-        Ok(Self::after(earlier, shard))
+        Self::after(earlier, shard).ok_or_else(|| {
+            let path = directory.display();
+            CliError::usage(format!("{path} contains the finished sweep of another build"))
+                .hint("choose a new directory to test this build")
+        })
     }
 
     /// A sweep that continues the `earlier` results of the same seeds with the build of `shard`.
-    fn after(mut earlier: Vec<Shard>, mut shard: Shard) -> Self {
+    /// `None` if other builds have run all seeds.
+    fn after(mut earlier: Vec<Shard>, mut shard: Shard) -> Option<Self> {
         for other in &mut earlier {
             // The cancelled seeds come next, and resolve these.
             other.suspicions.clear();
@@ -54,14 +59,14 @@ impl Shards {
         let can_continue = |other: &Shard| other.build == shard.build && other.done().end == next;
         match earlier.iter().position(can_continue) {
             Some(index) => shard = Shard { is_finished: false, ..earlier.swap_remove(index) },
-            None if next == shard.seeds.end => earlier.clear(),
+            None if next == shard.seeds.end => return None,
             None => shard.seeds.start = next,
         }
         for other in &mut earlier {
             // The new build replays the regressions again.
             other.regressions = None;
         }
-        Self { earlier, current: shard }
+        Some(Self { earlier, current: shard })
     }
 
     /// The results up to now.
@@ -76,7 +81,7 @@ mod tests {
     use super::*;
 
     /// Resumes a sweep of ten seeds with this build, after the build `old` has run some of them.
-    fn resumed(build: &str, done: u64) -> Shards {
+    fn resumed(build: &str, done: u64) -> Option<Shards> {
         let shard = |build: &str| Shard {
             build: build.to_owned(),
             seeds: 0..10,
@@ -89,13 +94,11 @@ mod tests {
     }
 
     #[test]
-    fn a_new_build_continues_a_sweep_but_repeats_a_finished_one() {
-        let continued = resumed("new", 4);
+    fn a_new_build_continues_a_sweep_but_not_a_finished_one() {
+        let continued = resumed("new", 4).unwrap();
         assert_eq!((continued.earlier.len(), continued.current.seeds), (1, 4..10));
 
-        let repeated = resumed("new", 10);
-        assert_eq!((repeated.earlier.len(), repeated.current.seeds), (0, 0..10));
-
-        assert_eq!(resumed("old", 10).current.done(), 0..10);
+        assert!(resumed("new", 10).is_none());
+        assert_eq!(resumed("old", 10).unwrap().current.done(), 0..10);
     }
 }

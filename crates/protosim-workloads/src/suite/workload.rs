@@ -391,7 +391,8 @@ impl Coordinator for SuiteRun {
             if let Some(test) = &runner.hidden_failure {
                 judgement.unknown = Some(format!(
                     "the output says that `{test}` failed, but the command exited with 0. Remove \
-                     any pipe that hides the runner's exit code, or let it write JUnit XML"
+                     any pipe that hides the runner's exit code, or let it name the tests that pass \
+                     when they are retried, or write JUnit XML"
                 ));
             }
         }
