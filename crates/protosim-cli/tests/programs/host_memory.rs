@@ -47,3 +47,10 @@ fn all_machines_of_a_run_share_the_limit() {
     run(&cluster(1), "4").exits(exit::OK);
     run(&cluster(5), "4").has(exit::UNKNOWN, &["the other machines take"]);
 }
+
+#[test]
+fn a_check_beyond_the_limit_names_the_limit() {
+    let config = "machines.app.run = 'sleep inf'\nchecks.big.command = 'cat /dev/zero >/tmp/big'";
+    run(&Project::new("check", config), "4")
+        .has(exit::UNKNOWN, &["in the check `big`", "/tmp/big takes", "PROTOSIM_FILES_MIB"]);
+}

@@ -59,7 +59,9 @@ impl Simulation {
                     }
                     // No finding of a program stops the fork, so its world itself has broken down.
                     Err(Ended::Violation) => {
-                        let reason = format!("the simulator failed in the check `{}`", check.name);
+                        let aborted = fork.world.monitor().record.aborted.as_deref();
+                        let cause = aborted.unwrap_or("the simulator failed");
+                        let reason = format!("in the check `{}`: {cause}", check.name);
                         self.ended = Some(Err(Ended::Budget(reason)));
                     }
                     Err(ended) => self.ended = Some(Err(ended)),
