@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use protosim_containers::cache;
 use protosim_engine::run::Verdict;
-use protosim_linux::{CodeLocation, Sharing, Site, Survey};
+use protosim_linux::{CodeLocation, Options, Sharing, Site, Survey};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tracing::debug;
@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::calm_run::CalmRun;
 use crate::cluster::Cluster;
-use crate::config::Config;
+use crate::config::{Config, Flags};
 use crate::scenario::SpinLoop;
 use crate::suite::Selection;
 
@@ -193,7 +193,34 @@ fn study_inputs(cluster: &Cluster) -> Option<String> {
     let computer = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     let executable = fs::metadata("/proc/self/exe").ok()?;
     let simulator = (executable.len(), executable.modified().ok()?);
-    Some(hash(&format!("{computer} {simulator:?} {config:?} {workloads:?}")))
+    Some(hash(&format!("{computer} {simulator:?} {} {workloads:?}", study_settings(config))))
+}
+
+/// The configuration without the number of jobs and the limit on files that follows from it. Only
+/// complete studies are cached, and neither setting changes those.
+fn study_settings(config: &Config) -> String {
+    let Config {
+        remedies,
+        machines,
+        names,
+        load,
+        dns,
+        timeout,
+        recovery,
+        date,
+        faults,
+        health,
+        host,
+        flags,
+        sources,
+        command,
+        services,
+        secrets,
+    } = config;
+    let host = Options { files_limit: 0, ..host.clone() };
+    let flags = Flags { jobs: 0, ..flags.clone() };
+    let cluster = (remedies, machines, names, load, dns, timeout, recovery, date, faults, health);
+    format!("{cluster:?} {:?}", (host, flags, sources, command, services, secrets))
 }
 
 fn hash(text: &str) -> String {

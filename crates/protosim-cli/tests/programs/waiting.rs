@@ -110,6 +110,16 @@ fn calm_run_is_cached_until_a_file_changes() {
 }
 
 #[test]
+fn calm_run_is_cached_for_any_number_of_jobs() {
+    let project =
+        Project::new("any-jobs", "faults.mix = 'application'\nmachines.db.run = 'sh {dir}/db'");
+    project.write("db", "while sleep 2; do : >new; mv new old; done");
+    let sweep = |jobs: u8| project.run(&format!("sweep --jobs {jobs} --format json --seeds 0..3"));
+    assert!(runs(&sweep(1)).contains("survey"));
+    assert!(!runs(&sweep(3)).contains("survey"));
+}
+
+#[test]
 fn hash_seed_is_not_varied_without_python() {
     let output = Project::empty("hash-seed").run("test --jobs 1 --seeds 0..3 -- true");
     output.has(exit::OK, &["date 1"]).lacks("hash seed");
