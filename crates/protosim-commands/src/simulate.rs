@@ -169,10 +169,11 @@ pub fn without_config_file(
     schema::execute(matches, &into_system(cluster, Vec::new()))
 }
 
-/// The runs of `replay` follow each other, so they get as much memory as those of any sweep.
+/// The runs of `replay` and `hashes` follow each other, so they get as much memory as those of any
+/// sweep. Both must be able to repeat a run of a sweep that had few jobs.
 fn default_jobs(subcommand: Subcommand) -> usize {
     let cores = Flags::default().jobs;
-    if subcommand == Subcommand::Run { cores.min(2) } else { cores }
+    if matches!(subcommand, Subcommand::Run | Subcommand::Hashes) { cores.min(2) } else { cores }
 }
 
 /// Makes the process that checks determinism use these very images. Its own build could differ,
