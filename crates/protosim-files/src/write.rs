@@ -35,6 +35,22 @@ pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     write_file(path, bytes, true)
 }
 
+/// Puts a new file at `path` in one step, without waiting for the disk. The directory must exist.
+///
+/// This suits many small files that can be made again. A killed process leaves no part of the file
+/// at `path`, but a power loss may.
+///
+/// # Errors
+///
+/// When the file cannot be written.
+pub fn write_unsynced(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let (temporary, mut file) = create_beside(path, false)?;
+    file.write_all(bytes).and_then(|()| fs::rename(&temporary, path)).inspect_err(|_| {
+        // The first error matters more.
+        fs::remove_file(&temporary).ok();
+    })
+}
+
 fn write_file(path: &Path, bytes: &[u8], is_private: bool) -> io::Result<()> {
     if let Some(mut stream) = open_descriptor(path)? {
         if !stream.metadata()?.is_file() {
@@ -320,6 +336,21 @@ mod tests {
         write_output(&descriptor, b"new", "a report", |_| false).unwrap();
 
         assert_eq!(fs::read(&path).unwrap(), b"old new");
+    }
+
+    #[test]
+    fn a_file_with_the_name_of_a_temporary_one_stays() {
+        let directory = tempfile::tempdir().unwrap();
+        let [synced, unsynced] = ["synced", "unsynced"].map(|name| directory.path().join(name));
+        let other = directory.path().join(format!(".{}-0.tmp", std::process::id()));
+        fs::write(&other, "other").unwrap();
+
+        write(&synced, b"new").unwrap();
+        write_unsynced(&unsynced, b"new").unwrap();
+
+        let texts = [synced, unsynced, other].map(|path| fs::read_to_string(path).unwrap());
+        assert_eq!(texts, ["new", "new", "other"]);
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 3);
     }
 
     #[test]

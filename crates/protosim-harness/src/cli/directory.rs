@@ -141,8 +141,9 @@ fn point_latest_to(root: &Path, path: &Path) -> io::Result<()> {
     if link.symlink_metadata().is_ok_and(|metadata| !metadata.is_symlink()) {
         return Err(io::Error::other(format!("{} exists and is not a link", link.display())));
     }
-    // A rename replaces the link atomically, even if several commands run at once.
-    let temporary = link.with_extension(format!("{}.tmp", std::process::id()));
+    // A rename replaces the link atomically, even if several commands run at once. The directory at
+    // `path` is new, so no other file has this name.
+    let temporary = path.join(artefacts::LATEST);
     std::os::unix::fs::symlink(Path::new(RUNS).join(name), &temporary)?;
     fs::rename(&temporary, &link)
 }

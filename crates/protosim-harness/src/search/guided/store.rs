@@ -75,10 +75,7 @@ pub(super) fn read(
 pub(super) fn write(directory: &Path, text: &[u8]) -> io::Result<PathBuf> {
     let path = directory.join(name_of(text));
     if !fs::metadata(&path).is_ok_and(|file| file.len() == text.len() as u64) {
-        // The search may be killed at any moment.
-        let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
-        fs::write(&temporary, text)?;
-        fs::rename(temporary, &path)?;
+        protosim_files::write_unsynced(&path, text)?;
     }
     Ok(path)
 }
