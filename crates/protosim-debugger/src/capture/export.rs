@@ -46,12 +46,13 @@ pub(super) fn copy_files(machine: &mut Machine, directory: &Path) -> io::Result<
 fn write(directory: &Path, files: &[(String, Image)]) -> io::Result<()> {
     let files =
         files.iter().map(|(path, image)| (directory.join(path.trim_start_matches('/')), image));
-    let files = Vec::from_iter(files);
+    let mut files = Vec::from_iter(files);
     if !is_replaceable(directory) {
         let differs = |path: &Path, image| path.exists() && !has_contents(path, image);
         if let Some((path, _)) = files.iter().find(|(path, image)| differs(path, image)) {
             return Err(foreign(path));
         }
+        files.retain(|(path, _)| !path.exists());
     } else if !files.is_empty() {
         fs::create_dir_all(directory)?;
         fs::write(directory.join(OUTPUT_TAG), "")?;
@@ -110,8 +111,11 @@ mod tests {
 
         fs::remove_file(directory.join(OUTPUT_TAG)).unwrap();
         check_directory(root.path(), &["db"]).unwrap();
+        let log = File::options().write(true).open(directory.join("data/log")).unwrap();
+        log.set_modified(std::time::UNIX_EPOCH).unwrap();
         export(&directory, "two").unwrap();
         export(&directory, "six").unwrap_err();
+        assert_eq!(log.metadata().unwrap().modified().unwrap(), std::time::UNIX_EPOCH);
         assert_eq!(fs::read(directory.join("data/log")).unwrap(), b"two");
     }
 
