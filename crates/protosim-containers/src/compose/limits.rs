@@ -1,4 +1,4 @@
-//! The limits of a Compose project. `docs/reference/compose.md` lists them for users.
+//! The limits of a Compose project. `docs/reference/limits.md` lists them for users.
 //!
 //! Aliases, variables, `include` and `extends` all repeat text, so a few lines could otherwise fill
 //! the memory or the stack.

@@ -1,4 +1,4 @@
-//! The limits of an image. `docs/reference/compose.md` lists them for users.
+//! The limits of an image. `docs/reference/limits.md` lists them for users.
 
 use crate::Result;
 
