@@ -191,7 +191,8 @@ impl Reference {
         let disk = self.disk(&mut machine);
         let Checked { run, lookups, .. } = self.checkers.state.run(&mut machine, &disk)?;
         let reads_output = lookups.contains(OUTPUT_FILE);
-        let reads_changes = disk.changes.keys().any(|path| lookups.first_use(path, false).is_some());
+        let reads_changes =
+            disk.changes.keys().any(|path| lookups.first_use(path, false).is_some());
         Ok(Rc::new(Completed { command, disk, state: run.outcome, reads_output, reads_changes }))
     }
 }
