@@ -10,8 +10,8 @@ use protosim_harness::scenario::file;
 use vsr_sim::cluster::service::AnyService;
 
 fuzz_target!(|input: &[u8]| {
-    let Ok(text) = file::text_in(input) else { return };
-    match file::parse(text, &vsr_sim::system(AnyService::default())) {
+    let Ok(text) = protosim_files::decode(input) else { return };
+    match file::parse(&text, &vsr_sim::system(AnyService::default())) {
         Ok(scenario) => {
             let written = file::text_of(&scenario);
             assert_eq!(vsr_sim::scenario::parse(&written), Ok(scenario.typed()), "{written}");
