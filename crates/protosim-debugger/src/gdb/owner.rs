@@ -67,7 +67,8 @@ mod tests {
         };
         let table = format!("header\n{}{}", row(1234, 5000, 1000, 7), row(5000, 1234, user, inode));
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        is_trusted(&parse(table.as_bytes()).unwrap(), address(1234), address(5000))
+        let sockets = parse(table.as_bytes()).expect("the table is valid");
+        is_trusted(&sockets, address(1234), address(5000))
     }
 
     #[test]

@@ -38,9 +38,6 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     let [passed, failed, unknown] = [summary.passed, summary.failed, summary.unknown].map(count);
     let label = if is_about_tests { "runs" } else { "verdicts" };
     line(label, format!("{passed} passed · {failed} failed{known} · {unknown} unknown"));
-    if context.builds > 1 {
-        line("builds", format!("these are the results of {} different builds", context.builds));
-    }
     if summary.with_caveats > 0 {
         line(
             "caveats",
@@ -134,6 +131,9 @@ fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     }
     if let Some(reason) = &context.host_change {
         line("stopped", format!("{reason}: {HOST_CHANGED_HINT}"));
+    }
+    if context.builds > 1 {
+        line("builds", format!("these are the results of {} different builds", context.builds));
     }
     for seeds in &context.missing {
         line("not run", format!("seeds {seeds}"));
