@@ -262,7 +262,10 @@ impl Register<'_> {
                     || written(&self.operations[period.first]) == Some(value)
                     || self.other_value_before(period.first, value).is_some())
         };
-        let own = *periods.get(&self.value).filter(|it| has_one_period(self.value, it))?;
+        let own = *periods.get(&self.value)?;
+        if !has_one_period(self.value, &own) {
+            return None;
+        }
         let before = |a: usize, b: usize| self.operations[a].precedes(&self.operations[b]);
         let is_crossed = |it: &(&Value, &Period)| {
             *it.0 != self.value

@@ -184,7 +184,8 @@ pub fn run(args: &CheckArgs, host: Host<'_>) -> Result<u8, CommandError> {
     let limits = Limits::of(args);
     let names: Vec<String> = args.files.iter().map(|file| file.display().to_string()).collect();
     let name = names.join(" ");
-    let (level, test) = (args.level.map(Level::from), Test::of(args)?);
+    let level = args.level.map(Level::from);
+    let test = Test::of(args)?;
     let mut context = Context { args, limits, host, name: &name, level, begin: (host.now)() };
     let mut recording = match load(&context, &names, &test) {
         Ok(recording) => recording,
