@@ -17,7 +17,14 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_locks-0-2-0");
 /// A module with a frozen program, and with further items that can use its private `main`.
 macro_rules! program {
     ($name:ident $($item:item)*) => {
-        #[allow(warnings, clippy::all, clippy::pedantic, clippy::nursery, clippy::restriction)]
+        #[allow(
+            warnings,
+            clippy::all,
+            clippy::pedantic,
+            clippy::nursery,
+            clippy::restriction,
+            reason = "released programs are never edited"
+        )]
         mod $name {
             include!(concat!(
                 env!("CARGO_MANIFEST_DIR"),
