@@ -8,7 +8,7 @@ mod peers;
 mod window;
 
 pub use peers::{by_madsim, by_turmoil};
-#[path = "../../../../crates/protosim-protocol/tests/world/broadcast.rs"]
+#[path = "../../../../crates/core/protosim-protocol/tests/world/broadcast.rs"]
 mod broadcast;
 
 use cpu_time::ThreadTime;

@@ -109,7 +109,7 @@ fn page_shows_each_kind_of_part_and_no_color_codes() {
     project.run("run --seed 0 --profile calm --report run.html").exits(exit::SAFETY);
     let mut browser = Browser::start(&project.directory.join("target"));
     browser.open(&project.directory.join("run.html"));
-    let sample = include_str!("../../../protosim-engine/src/run/description/sample.json");
+    let sample = include_str!("../../../core/protosim-engine/src/run/description/sample.json");
     let script = include_str!("report_parts.js");
     let found = browser.run(&format!("{READER}\nconst SAMPLE = {sample};\n{script}"));
     assert!(browser.problems().is_empty(), "{:?}", browser.problems());

@@ -1,4 +1,4 @@
-//! One test for each test runner and web framework in `crates/protosim-plugins/supported.toml`.
+//! One test for each test runner and web framework in `crates/programs/protosim-plugins/supported.toml`.
 //!
 //! The tests that need `registries` download their software. `.ci/jobs/supported` runs them with
 //! the oldest, the newest and the latest release.
