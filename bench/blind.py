@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Sweeps old releases that were chosen by their dates alone, and prints the failures of each.
 
-bench/records/blind.md has the method and the results. The script knows nothing about any bug:
-matching its failures to later fixes is done by hand. It needs micromamba, pip, npm, redis-server
-and python3-psycopg2.
+docs/results.md has the method and the results, and cases/later-fixes.tsv lists the fixes. The script
+knows nothing about any bug, and does not match its failures to those fixes. It needs micromamba,
+pip, npm, redis-server and python3-psycopg2.
 """
 
 import argparse

@@ -188,7 +188,8 @@ def supported():
 These tables come from [`supported.toml`](../../crates/programs/protosim-plugins/supported.toml). A nightly
 job tests the oldest and the newest version in each row, and also the latest release that it can
 install. Other versions often work too. If one does not,
-[the summary says so](test-command.md#if-a-plugin-does-not-attach)."""
+[the summary says so](test-command.md#if-a-plugin-does-not-attach). With any other runner, such as
+AVA or brittle, protosim searches your whole command as one test."""
     headings = {
         "runners": "Test runners, for [`protosim test`](../guides/flaky-tests.md)",
         "frameworks": "Web frameworks, for [`--web-races`](../guides/web-races.md)",
