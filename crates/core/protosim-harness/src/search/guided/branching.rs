@@ -5,7 +5,7 @@
 //! hit the server that is in the rare state. The rest are spread out as in an ordinary run.
 //!
 //! More than half of the branches also change the way to the state, by other timing or by leaving
-//! out some faults. In a prototype, such branches reached new states more often than others.
+//! out some faults. Such branches reach new states more often than others.
 
 use protosim_engine::engine::{Seed, Span, Stream, Time};
 use protosim_engine::faults::{Fault, Gate, Selector};
