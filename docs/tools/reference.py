@@ -137,7 +137,7 @@ def shared_key_rows(shared):
         if not stable:
             text = f"*Experimental.* {text}"
         elif len(stable) < len(tables):
-            text = f"{text} *Experimental*, except in {' and '.join(stable)}."
+            text = f"{text} Stable in {', '.join(stable)}, and otherwise *experimental*."
         yield f"`{key}`", kind, text
 
 
