@@ -49,8 +49,8 @@ jobs:
       SEARCH_SECONDS: 3600
     steps:
       - uses: actions/checkout@v4
-        # The job `upgrade` builds a released commit, and so needs the whole history.
-        with: { fetch-depth: "${{ matrix.job == 'upgrade' && '0' || '1' }}" }
+        # The job `upgrade` builds a released commit, and `lint` looks for commits in the manual.
+        with: { fetch-depth: "${{ (matrix.job == 'upgrade' || matrix.job == 'lint') && '0' || '1' }}" }
       - run: git config --global --add safe.directory "$PWD"
       # With it, the jobs download their Rust tools instead of compiling them.
       - uses: mamba-org/setup-micromamba@v2
