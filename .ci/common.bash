@@ -44,11 +44,11 @@ install_python() {
   PATH=$prefix/command:$PATH
 }
 
-# install_node PACKAGE VERSION: installs the commands of an npm package into the target directory.
+# install_node PACKAGE VERSION: installs an npm package and its commands into the target directory.
 install_node() {
   local prefix=$tools/${1##*/}-$2
   command -v node >/dev/null || install_debian nodejs
-  if [ ! -d "$prefix/node_modules/.bin" ]; then
+  if [ ! -f "$prefix/package-lock.json" ]; then
     command -v npm >/dev/null || install_debian npm
     npm install --prefix "$prefix" --loglevel error --no-audit --no-fund --ignore-scripts "$1@$2"
   fi
