@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use serde_json::Value;
 use vsr_tests::mutants::{Mutant, Mutants, Patch, check_scenarios, decimal, workspace};
 
 use super::{build, say};
@@ -36,7 +35,7 @@ pub(super) fn run(only: &[String]) -> Result<bool, String> {
         let was_found = old_row(patch).is_some_and(|row| !row.contains(NOT_FOUND));
         is_good &= !was_found || !row.contains(NOT_FOUND);
         rows.insert(&patch.id, row);
-        let text = format!("{}{}\n{}", head(&rows), lines(rows.values()), found_in_vsr()?);
+        let text = format!("{}{}", head(&rows), lines(rows.values()));
         fs::write(&page, text).map_err(|error| format!("{}: {error}", page.display()))?;
     }
     Ok(is_good)
@@ -51,7 +50,8 @@ fn head(rows: &BTreeMap<&str, String>) -> String {
         "\
 # Track record
 
-This page is generated. It lists the bugs that sweeps find, with the commands that show them.
+This page is generated. It lists the planted bugs of VSR, and what finds each one. The real bugs that
+sweeps have found are in [scenarios/regressions](../../scenarios/regressions).
 
 ```sh
 cargo run -p vsr-tests --bin mutants -- record                   # all planted bugs
@@ -63,6 +63,7 @@ cargo run -p vsr-tests --bin mutants -- record --only N-15,S-01  # these rows al
 Each row is a patch in [tests/planted](../../tests/planted). A sweep runs the first {SEEDS} seeds in
 order, and stops at the first one that fails with the bug and passes without it. If no seed fails,
 the row names a stored scenario that does. The limit is low, so a longer sweep may find more.
+The storage bugs, whose names begin with S, run with `--profile harsh-disk`, and all others with `swarm`.
 
 | found by | planted bugs |
 |---|---:|
@@ -79,8 +80,8 @@ an invariant was violated.
 The last column is the CPU time until the failure, which depends on the machine. Seeds draw other
 runs when the simulator changes.
 
-| planted bug | profile | found by | violated | core-seconds |
-|---|---|---|---|---:|
+| planted bug | found by | violated | core-seconds |
+|---|---|---|---:|
 "
     )
 }
@@ -109,7 +110,7 @@ fn measure(mutants: &Mutants, patch: &Patch) -> Result<String, String> {
     } else {
         format!("{NOT_FOUND} | | |")
     };
-    Ok(format!("{} {profile} | {cells}", first_cell(patch)))
+    Ok(format!("{} {cells}", first_cell(patch)))
 }
 
 /// A scenario that fails, by directory and name, and the violated property. Scenarios that were
@@ -135,30 +136,4 @@ fn failing_scenario(mutants: &Mutants, patch: &Patch) -> Result<Option<(String, 
 
 fn lines<'a>(rows: impl Iterator<Item = &'a String>) -> String {
     rows.map(|row| format!("{row}\n")).collect()
-}
-
-/// The section about bugs of VSR itself: its regressions.
-fn found_in_vsr() -> Result<String, String> {
-    let directory = Path::new("scenarios/regressions");
-    let mut rows = Vec::new();
-    for entry in fs::read_dir(workspace().join(directory)).map_err(|error| error.to_string())? {
-        let path = entry.map_err(|error| error.to_string())?.path();
-        if path.extension().is_none_or(|extension| extension != "json") {
-            continue;
-        }
-        let text = fs::read_to_string(&path).map_err(|error| error.to_string())?;
-        let scenario: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-        let (name, title) =
-            (path.file_name().unwrap_or_default().to_string_lossy(), &scenario["title"]);
-        let title = title.as_str().unwrap_or_default();
-        rows.push(format!("| {title} | [{name}](../../{}/{name}) |", directory.display()));
-    }
-    rows.sort();
-    Ok(format!(
-        "## Found in VSR and its checkers\n\n\
-         Sweeps found these bugs in the project itself. `vsr-sim replay FILE` runs the scenario of \
-         each.\n\n\
-         | rule that was violated | scenario |\n|---|---|\n{}",
-        lines(rows.iter())
-    ))
 }
