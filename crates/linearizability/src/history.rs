@@ -149,7 +149,7 @@ impl<I, O> History<I, O> {
             }
         }
         refuse_duplicate_ids(&operations)?;
-        refuse_overlap(&operations)?;
+        refuse_overlap(operations.iter().map(Occupation::of).collect())?;
         Ok(Self { operations })
     }
 
@@ -186,16 +186,28 @@ fn refuse_duplicate_ids<I, O>(operations: &[Operation<I, O>]) -> Result<(), Hist
     }
 }
 
-fn refuse_overlap<I, O>(operations: &[Operation<I, O>]) -> Result<(), HistoryError> {
-    let mut order: Vec<usize> = (0..operations.len()).collect();
-    order.sort_unstable_by_key(|&index| {
-        let operation = &operations[index];
-        (operation.process, operation.call, operation.returned(), operation.id)
-    });
-    for pair in order.windows(2) {
-        let (first, second) = (&operations[pair[0]], &operations[pair[1]]);
-        let same = first.process == second.process;
-        if same && (first.is_pending() || second.call < first.returned()) {
+/// When an operation occupied its process. The fields are in the order of sorting.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Occupation {
+    process: u64,
+    call: i64,
+    returned: i64,
+    id: u64,
+    is_pending: bool,
+}
+
+impl Occupation {
+    fn of<I, O>(operation: &Operation<I, O>) -> Self {
+        let &Operation { process, call, id, .. } = operation;
+        let (returned, is_pending) = (operation.returned(), operation.is_pending());
+        Self { process, call, returned, id, is_pending }
+    }
+}
+
+fn refuse_overlap(mut occupations: Vec<Occupation>) -> Result<(), HistoryError> {
+    occupations.sort_unstable();
+    for &[first, second] in occupations.array_windows() {
+        if first.process == second.process && (first.is_pending || second.call < first.returned) {
             return Err(HistoryError::StillOpen {
                 process: first.process,
                 first: first.id,

@@ -119,7 +119,8 @@ pub(crate) fn split<'a, M: Model>(
 
 /// Sorts operations by a pair of times. It knows no model, so it is compiled once for all of them.
 pub(crate) fn sort_by_time(operations: &mut [u32], times: &dyn Fn(u32) -> (i64, i64)) {
-    operations.sort_by_key(|&operation| times(operation));
+    // Looking the times up for each comparison would miss the processor's cache in a long history.
+    operations.sort_by_cached_key(|&operation| times(operation));
 }
 
 impl<'a, M: Model> Part<'a, M> {
