@@ -3,6 +3,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the threads take items from one list")]
 
+use std::any::Any;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Mutex;
@@ -15,6 +16,20 @@ const BACKLOG: usize = 1_024;
 /// How many results of each thread may be queued if their order does not matter. The limit is low
 /// because all queued results still need time after the work has ended.
 const UNORDERED_BACKLOG: usize = 64;
+
+/// A value of any type on its way to another thread. The code of a channel is large, and would
+/// otherwise be compiled again for each type of result.
+struct Parcel(Box<dyn Any + Send>);
+
+impl Parcel {
+    fn of<T: Send + 'static>(value: T) -> Self {
+        Self(Box::new(value))
+    }
+
+    fn open<T: 'static>(self) -> T {
+        *self.0.downcast().expect("both ends of a channel agree on its type")
+    }
+}
 
 /// The default number of threads.
 #[must_use]
@@ -29,7 +44,7 @@ pub fn cores() -> usize {
 /// # Panics
 ///
 /// When `work` panics.
-pub fn in_order<T, M, R: Send, B>(
+pub fn in_order<T, M, R: Send + 'static, B>(
     mut items: impl Iterator<Item = T> + Send,
     jobs: usize,
     init: impl Fn() -> M + Sync,
@@ -55,14 +70,14 @@ pub fn in_order<T, M, R: Send, B>(
                 let mut items = source.lock().ok()?;
                 let item = items.next()?;
                 // The lock is still held, so the slots are in the order of the items.
-                let (fill, slot) = sync_channel(1);
+                let (fill, slot) = sync_channel::<Parcel>(1);
                 reserve.send(slot).ok()?;
                 Some((item, fill))
             };
             scope.spawn(move || {
                 let mut state = init();
                 while let Some((item, fill)) = take() {
-                    fill.send(work(&mut state, item)).ok();
+                    fill.send(Parcel::of(work(&mut state, item))).ok();
                 }
             });
         }
@@ -72,7 +87,7 @@ pub fn in_order<T, M, R: Send, B>(
         for slot in slots {
             // A slot stays empty only if its worker panicked. The scope passes that panic on.
             let Ok(result) = slot.recv() else { break };
-            consume(result)?;
+            consume(result.open())?;
         }
         ControlFlow::Continue(())
     })
@@ -84,7 +99,7 @@ pub fn in_order<T, M, R: Send, B>(
 /// # Panics
 ///
 /// When `work` panics.
-pub fn unordered<M, R: Send>(
+pub fn unordered<M, R: Send + 'static>(
     jobs: usize,
     init: impl Fn() -> M + Sync,
     work: impl Fn(&mut M) -> Option<R> + Sync,
@@ -102,15 +117,18 @@ pub fn unordered<M, R: Send>(
     thread::scope(|scope| {
         for sender in vec![sender; jobs] {
             scope.spawn(move || {
-                let send_all =
-                    || results_of_thread().try_for_each(|result| sender.send(Ok(result)));
+                let send_all = || {
+                    results_of_thread()
+                        .try_for_each(|result| sender.send(Parcel::of(thread::Result::Ok(result))))
+                };
                 if let Err(panic) = catch_unwind(AssertUnwindSafe(send_all)) {
-                    sender.send(Err(panic)).ok();
+                    sender.send(Parcel::of(thread::Result::<R>::Err(panic))).ok();
                 }
             });
         }
         // A panic closes the channel, and that ends the other threads.
         for result in results {
+            let result: thread::Result<R> = result.open();
             consume(result.unwrap_or_else(|panic| resume_unwind(panic)));
         }
     });
