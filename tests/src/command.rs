@@ -20,6 +20,7 @@ pub fn vsr_sim() -> &'static Path {
 /// # Panics
 ///
 /// When the build fails.
+#[cfg(feature = "programs")]
 #[must_use]
 pub fn protosim() -> PathBuf {
     build().join(executable("protosim"))
@@ -57,14 +58,16 @@ fn profile_directory() -> PathBuf {
 
 /// The call of cargo that builds all commands that tests run.
 ///
-/// Building them one by one, without the rest of the workspace, would select other features of the
-/// dependencies, and so compile everything again.
+/// It selects the same packages as `cargo test` did: the whole workspace, or its default members.
+/// Any other selection would change the features of dependencies, and so compile them again.
 pub(crate) fn cargo_build() -> Command {
     let profile = profile_directory();
     let target = profile.parent().expect("a profile has a directory in the target directory");
     let mut build = Command::new(env!("CARGO"));
-    build.args(["build", "--quiet", "--locked", "--workspace", "--bin", "vsr-sim"]);
-    build.args(["--bin", "protosim", "--bin", "linearizability"]);
+    build.args(["build", "--quiet", "--locked", "--bin", "vsr-sim", "--bin", "linearizability"]);
+    if cfg!(feature = "programs") {
+        build.args(["--workspace", "--bin", "protosim"]);
+    }
     build.args(["--example", "pair", "--example", "raft"]);
     build.arg("--target-dir").arg(target);
     // The profiles `dev` and `test` share a directory. Tests have the second one.
@@ -153,11 +156,24 @@ pub fn run_in<A: AsRef<std::ffi::OsStr>>(directory: &Path, arguments: &[A]) -> D
     Done::of(output.expect("the command runs"))
 }
 
+/// Runs the history checker, `linearizability`, in `directory`.
+///
+/// # Panics
+///
+/// When it cannot be run.
+#[must_use]
+pub fn check_in<A: AsRef<std::ffi::OsStr>>(directory: &Path, arguments: &[A]) -> Done {
+    let checker = build().join(executable("linearizability"));
+    let output = isolated(&checker).current_dir(directory).args(arguments).output();
+    Done::of(output.expect("the command runs"))
+}
+
 /// Runs `protosim` in `directory`, for the commands that `vsr-sim` does not have.
 ///
 /// # Panics
 ///
 /// When it cannot be run.
+#[cfg(feature = "programs")]
 #[must_use]
 pub fn protosim_in<A: AsRef<std::ffi::OsStr>>(directory: &Path, arguments: &[A]) -> Done {
     let output = isolated(&protosim()).current_dir(directory).args(arguments).output();

@@ -276,8 +276,8 @@ fn a_stored_history_gets_a_verdict_or_a_line_number() {
     let stale = get.replace("\"1\"", "null");
     let check = |text: &str| {
         fs::write(directory.path().join("history"), text).unwrap();
-        let arguments = ["check", "history", "--model", "kv"];
-        let Done { code, printed, said } = command::protosim_in(directory.path(), &arguments);
+        let arguments = ["history", "--model", "kv"];
+        let Done { code, printed, said } = command::check_in(directory.path(), &arguments);
         (code, printed, said)
     };
 

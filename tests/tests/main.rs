@@ -3,6 +3,7 @@
 mod bad_input;
 mod campaign;
 mod canary;
+#[cfg(feature = "programs")]
 mod check;
 mod command;
 mod drawn;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use vsr_tests::command::{Done, isolated, protosim_in, run_in, vsr_sim};
+use vsr_tests::command::{Done, check_in, isolated, run_in, vsr_sim};
 
 /// A scenario that fails: it expects a view that no replica reaches.
 const FAILING: &str = r#"{
@@ -123,7 +123,7 @@ fn a_directory_of_a_failure_holds_all_about_it() {
     assert_eq!((&record["verdict"], &record["property"]), (&"fail".into(), &"expectation".into()));
 
     let history = failure.join("history.jsonl");
-    let checked = protosim_in(directory.path(), &["check", history.to_str().unwrap()]);
+    let checked = check_in(directory.path(), &[history.to_str().unwrap()]);
     assert_eq!(checked.code, 0, "{}{}", checked.printed, checked.said);
     let readme = fs::read_to_string(failure.join("README.md")).unwrap();
     let first = done.printed.lines().next().unwrap();
@@ -243,7 +243,7 @@ fn an_artefact_that_is_cut_in_half_is_refused_with_its_place() {
     let whole = fs::read_to_string(&path).unwrap();
     let half = &whole[..whole.len() / 2];
     fs::write(&path, half).unwrap();
-    let done = protosim_in(directory.path(), &["check", path.to_str().unwrap()]);
+    let done = check_in(directory.path(), &[path.to_str().unwrap()]);
     assert_eq!((done.code, done.printed.as_str()), (2, ""), "{}", done.said);
     assert!(done.said.contains(&format!("line {}", half.lines().count())), "{}", done.said);
 }

@@ -88,10 +88,7 @@ fn a_checked_history_shows_the_contradiction_in_real_time() {
 {"process":1,"f":"get","key":"x","call":40,"return":50,"output":"1"}
 "#;
     fs::write(directory.path().join("history.jsonl"), history).unwrap();
-    let done = command::protosim_in(
-        directory.path(),
-        &["check", "history.jsonl", "--report", "page.html"],
-    );
+    let done = command::check_in(directory.path(), &["history.jsonl", "--report", "page.html"]);
     assert_eq!(done.code, 11, "{done:?}");
     let found = browse(&directory.path().join("page.html"), include_str!("report/check.js"));
     assert_eq!(found["problems"], json!([]));

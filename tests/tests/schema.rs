@@ -13,7 +13,7 @@ use test_effort::quick_or_full;
 use vsr_sim::cluster::Node;
 use vsr_sim::scenario::run::Runner;
 use vsr_sim::scenario::{Overrides, Profile, draw};
-use vsr_tests::command::{protosim_in, run_in};
+use vsr_tests::command::{check_in, run_in};
 
 /// The compiled schema that the command prints.
 struct Judge {
@@ -243,17 +243,22 @@ fn what_the_reader_refuses_is_refused_by_the_schema() {
     // An editor that accepts what the reader rejects misleads the author.
 }
 
+const RECORDS_SCHEMA: &str = include_str!("../../docs/records.schema.json");
+
+#[cfg(feature = "programs")]
+#[test]
+fn the_published_schema_of_records_is_current() {
+    let done = vsr_tests::command::protosim_in(Path::new("."), &["schema", "records"]);
+    assert!(
+        done.printed == RECORDS_SCHEMA,
+        "write it again: protosim schema records > docs/records.schema.json"
+    );
+}
+
 /// The records of all commands, and the published schema.
 #[test]
 fn every_record_is_one_by_the_published_schema() {
-    let printed = protosim_in(Path::new("."), &["schema", "records"]);
-    let published = vsr_tests::mutants::workspace().join("docs/records.schema.json");
-    let published = fs::read_to_string(published).unwrap();
-    assert!(
-        printed.printed == published,
-        "write it again: protosim schema records > docs/records.schema.json"
-    );
-    let judge = Judge::of(serde_json::from_str(&published).unwrap());
+    let judge = Judge::of(serde_json::from_str(RECORDS_SCHEMA).unwrap());
     let directory = tempfile::tempdir().unwrap();
     fs::create_dir(directory.path().join("kept")).unwrap();
     let failing = r#"{"format":1,"cluster":{"replicas":3,"clients":2},"workload":{"requests":20},
@@ -278,8 +283,11 @@ fn every_record_is_one_by_the_published_schema() {
         let word = |word: &str| if word.contains('*') { history() } else { word.to_owned() };
         let words: Vec<String> = command.split(' ').map(word).collect();
         let words = [words, vec!["--format".to_owned(), "json".to_owned()]].concat();
-        let run = if words[0] == "check" { protosim_in::<String> } else { run_in::<String> };
-        lines.push_str(&run(directory.path(), &words).printed);
+        let done = match words[0].as_str() {
+            "check" => check_in(directory.path(), &words[1..]),
+            _ => run_in(directory.path(), &words),
+        };
+        lines.push_str(&done.printed);
     }
     let mut kinds = Vec::new();
     for line in lines.lines() {

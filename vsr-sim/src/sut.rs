@@ -13,7 +13,7 @@ use protosim_engine::run::{self as driven, Driven, Finding, Watched};
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut::{
     ClientEvent, Describe, NodeView, Operations, Relevance, Reporting, Runner as _, ScenarioRules,
-    Search, Seen, Subject, SystemUnderTest,
+    Search, SectionSchemas, Seen, Subject, SystemUnderTest,
 };
 use protosim_engine::system::System;
 use serde_json::{Map, Value};
@@ -50,6 +50,7 @@ impl SystemUnderTest for Vsr {
     const NAME: &'static str = "vsr-sim";
     const COMMAND: &'static str = "cargo run --release -p vsr-sim --";
     const SCENARIOS: &'static str = "scenarios";
+    const SECTION_SCHEMAS: SectionSchemas = SectionSchemas::of::<Self>();
     type Node = Node;
     type Service = AnyService;
     type Cluster = Cluster;

@@ -73,22 +73,27 @@
 //! verifier checks the proof of each anomaly in them.
 
 mod check;
+#[cfg(feature = "models")]
 pub mod delivery;
 mod engine;
 mod explain;
 mod hash;
 mod history;
 mod model;
+#[cfg(feature = "models")]
 mod models;
 mod part;
+#[cfg(feature = "models")]
 pub mod read;
 mod stream;
+#[cfg(feature = "models")]
 mod symbols;
 #[cfg(test)]
 mod tests;
 pub mod transactions;
 mod verdict;
 mod witness;
+#[cfg(feature = "models")]
 pub mod workloads;
 
 #[cfg(feature = "bench")]
@@ -97,6 +102,7 @@ pub use check::{Options, Others, check, check_order, check_others, check_with};
 pub use explain::{explain, symptoms};
 pub use history::{Completion, History, HistoryError, Operation, Recorder};
 pub use model::{Model, QueueStep, RegisterStep, RegisterView, SetStep};
+#[cfg(feature = "models")]
 pub use models::{
     Balances, Bank, BankInput, CasRegister, CasRegisterInput, CasRegisterOutput, Counter,
     CounterInput, Holder, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState,
@@ -104,6 +110,7 @@ pub use models::{
     SetOutput, Stack, StackInput, Total, UnknownValue,
 };
 pub use stream::Stream;
+#[cfg(feature = "models")]
 pub use symbols::{Symbol, Symbols, contrast, show};
 pub use verdict::{Attempt, Budget, Evidence, Exhausted, Resource, Verdict, Violation, Witness};
 pub use witness::{Refusal, verify};

@@ -20,6 +20,7 @@ mod levels;
 mod order;
 mod proof;
 mod prover;
+#[cfg(feature = "models")]
 pub mod registers;
 mod replay;
 mod search;

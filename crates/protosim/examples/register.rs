@@ -2,8 +2,8 @@
 //! client wrote, in a file.
 //!
 //! ```text
-//! cargo run -p protosim --example register -- sweep --seeds 0..100
-//! BUG=1 cargo run -p protosim --example register -- sweep --seeds 0..100
+//! cargo run -p protosim -F tokio --example register -- sweep --seeds 0..100
+//! BUG=1 cargo run -p protosim -F tokio --example register -- sweep --seeds 0..100
 //! ```
 
 use std::fs::{self, File};

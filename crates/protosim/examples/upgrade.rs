@@ -4,8 +4,8 @@
 //! still writes the old format.
 //!
 //! ```text
-//! cargo run -p protosim --example upgrade -- sweep --seeds 0..100
-//! BUG=1 cargo run -p protosim --example upgrade -- sweep --seeds 0..100
+//! cargo run -p protosim -F tokio --example upgrade -- sweep --seeds 0..100
+//! BUG=1 cargo run -p protosim -F tokio --example upgrade -- sweep --seeds 0..100
 //! ```
 
 use std::fs::{self, File};

@@ -16,6 +16,8 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{BUSY, NodeNames, Party, split_server, with_server};
 use protosim_engine::run::{Driven, Finding, FindingKind, RunObserver, Watched, Work};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
+#[cfg(feature = "cli")]
+use protosim_engine::sut::SectionSchemas;
 use protosim_engine::sut::{
     ClientEvent, Describe, NodeView, Operations, Relevance, Reporting, ScenarioRules, Search, Seen,
     SystemUnderTest,
@@ -72,6 +74,8 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
     const COMMAND: &'static str = P::COMMAND;
     const VARIABLES: &'static [&'static str] = P::VARIABLES;
     const REGRESSIONS: &'static str = "regressions";
+    #[cfg(feature = "cli")]
+    const SECTION_SCHEMAS: SectionSchemas = SectionSchemas::of::<Self>();
     type Node = Node<P>;
     type Service = Spec<P>;
     type Cluster = Cluster;

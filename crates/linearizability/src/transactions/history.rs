@@ -293,6 +293,7 @@ impl History {
     }
 
     /// States the value that one register had before the history.
+    #[cfg(feature = "models")]
     pub(crate) fn set_initial_of(&mut self, key: u64, value: u64) {
         if let Some(&key) = self.numbers.get(&key) {
             self.keys[key as usize].start_with(value);

@@ -24,8 +24,8 @@ use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::sut::{
     ClientEvent, Describe, ExplanationStyle, NodeView, Operations, Relevance, ReplayOption,
-    Reporting, ScenarioRules, Search, SeedPlan, Seen, ShrinkStrategy, Subject, SystemUnderTest,
-    Tuning,
+    Reporting, ScenarioRules, Search, SectionSchemas, SeedPlan, Seen, ShrinkStrategy, Subject,
+    SystemUnderTest, Tuning,
 };
 use protosim_harness::scenario::{Expectation, Workload};
 use serde_json::{Map, Value};
@@ -46,6 +46,7 @@ impl SystemUnderTest for Programs {
     const NAME: &'static str = "protosim";
     const COMMAND: &'static str = "protosim";
     const REGRESSIONS: &'static str = "regressions";
+    const SECTION_SCHEMAS: SectionSchemas = SectionSchemas::of::<Self>();
     type Node = Node;
     type Service = Arc<Cluster>;
     type Cluster = Section;

@@ -7,7 +7,6 @@
 //! A fault's JSON is an input of its step's random choices: see `random_key.rs` before renaming
 //! one.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::http::HttpFailure;
@@ -19,7 +18,8 @@ use crate::engine::{Corruption, CorruptionTarget, RateChange, Span};
 ///
 /// Most faults last until their step ends: a crashed node restarts, and a cut link works again. The
 /// others are marked as instant.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", rename_all_fields = "kebab-case", deny_unknown_fields)]
 pub enum Fault {
     /// A state machine crashes. Each of its pending writes is kept, lost or torn. The fault is
@@ -415,7 +415,8 @@ pub enum Fault {
 }
 
 /// The ways in which a lookup fails.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum DnsFailure {
     /// The server reports a temporary failure.

@@ -1,10 +1,10 @@
 //! The ways in which the fault `fail-http` breaks a reply.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The ways in which an HTTP request fails.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum HttpFailure {
     /// The server does not act, and answers 429 with `Retry-After`.

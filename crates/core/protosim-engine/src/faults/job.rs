@@ -1,10 +1,10 @@
 //! The failures of a background job, for the fault `fail-job`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The ways in which a job fails.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum JobFailure {
     /// The job raises an error before it has done its work.

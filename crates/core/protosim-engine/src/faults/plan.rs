@@ -5,7 +5,6 @@
 
 use std::fmt;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::fault::{Fault, is_once, once};
@@ -13,7 +12,8 @@ use super::selector::Selector;
 use crate::engine::{Kinds, Process, Span, Time, WorldEvent};
 
 /// A list of steps. Their order matters only to steps that follow the previous one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(
     deny_unknown_fields,
     bound(serialize = "A: Clone + Serialize", deserialize = "A: Deserialize<'de>")
@@ -34,7 +34,8 @@ impl<A> Default for Plan<A> {
 /// A step is due once its gate is open and then, if it has `on`, that event occurs. In a file it is
 /// an object. One of `at`, `after` and `settled` is the gate. `on` is the event, `do` the action,
 /// `for` or `until` the duration, and `why` a comment. It needs a gate or `on`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(
     try_from = "WrittenStep<A>",
     into = "WrittenStep<A>",
@@ -77,7 +78,8 @@ impl Gate {
 
 /// A state of rest that a step waits for. The driver checks it. An empty event queue counts as
 /// rest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Settled {
     /// All requests are answered or never will be, because the client crashed or lost its
@@ -148,7 +150,8 @@ pub const REQUEST: &str = "Request";
 pub const REPLY: &str = "Reply";
 
 /// An event to wait for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
     /// The kind of event.
@@ -202,7 +205,8 @@ impl fmt::Display for Trigger {
 }
 
 /// [`WorldEvent`] as it appears in scenario files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum WorldEventName {
     /// A node sends a packet.
@@ -440,7 +444,8 @@ impl fmt::Display for PlanError {
 impl std::error::Error for PlanError {}
 
 /// A step as it appears in a file.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct WrittenStep<A> {
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -5,7 +5,6 @@
 
 use std::fmt;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::random::Dice;
@@ -16,9 +15,8 @@ use crate::engine::{NodeIndex, NodeSet, Observation, Observer, Process, Time, Wo
 /// Built-in words are `all`, `n3` for a node by its index, `subject` and `peer`. `subject` is the
 /// node at which the trigger of the step occurred, and `peer` the one at the other end of the link.
 /// A [`Resolver`] defines all others.
-#[derive(
-    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Selector(String);
 

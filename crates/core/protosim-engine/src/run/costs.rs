@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The reason for a run.
@@ -57,7 +56,8 @@ impl Purpose {
 }
 
 /// The cost of any number of runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Cost {
     /// The number of runs. Each fork that goes on counts as one.
     pub runs: u64,

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::pairs::{PairResult, RequestPair, RouteProgress};
@@ -15,7 +14,8 @@ use super::pairs::{PairResult, RequestPair, RouteProgress};
 pub type Hits = BTreeMap<String, u64>;
 
 /// The faults that programs could observe. Each number counts runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Effects {
     /// Runs that were meant to have faults other than stalls and delays.
     pub fault_runs: u64,
@@ -46,7 +46,8 @@ pub struct Effects {
 }
 
 /// The entries of a *lap* that have run. A lap tries each fault of the systematic searches once.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LapProgress {
     /// The number of the lap's entries. Each takes one run.
     pub length: u64,
@@ -61,7 +62,8 @@ impl LapProgress {
 }
 
 /// What planned experiments have tried, such as racing two requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExperimentCounts {
     /// Runs with an experiment.
     pub runs: u64,

@@ -97,6 +97,17 @@ pub trait NodeView {
         fields
     }
 
+    /// The inspected fields, or else the short text as the only one.
+    fn fields_or_text(&self) -> Fields {
+        let mut fields = self.fields();
+        if fields == Fields::default()
+            && let Some(state) = self.state_text().filter(|state| !state.is_empty())
+        {
+            fields.add("state", state);
+        }
+        fields
+    }
+
     /// The number of outcomes of a power loss right now that an exploration tries. Zero unless
     /// the last step has reached a crash point, or has replied to a client.
     fn crash_states(&self) -> usize {

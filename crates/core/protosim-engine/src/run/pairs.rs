@@ -1,10 +1,10 @@
 //! The pairs of requests that a search for web races has planned, and what has become of each.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Two requests that are to run at the same time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RequestPair {
     /// The route of each request, and its number among the recorded ones with that route:
     /// `POST /posts/*/likes #2`.
@@ -16,9 +16,8 @@ pub struct RequestPair {
 }
 
 /// Why two requests may have a race, the most promising reason first.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum PairReason {
     /// One request is sent twice.
@@ -41,9 +40,8 @@ pub enum PairReason {
 }
 
 /// How far the race of a pair has got, the least first.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum PairResult {
     /// No run has had the pair.
@@ -67,9 +65,8 @@ pub enum PairResult {
 }
 
 /// How far the races of a route have got, the least first.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RouteProgress {
     /// No run has had the route.

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::format::counted;
 
 /// Something that was turned off, or that the simulator cannot vary.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Unvaried {
     /// A few words, such as `parallel workers`.
     pub name: String,
@@ -18,7 +18,8 @@ pub struct Unvaried {
 }
 
 /// A kind of event that would have been a failure, but that the test allows.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Excuse {
     /// The noun for one such event, such as `restart`.
     pub kind: String,
@@ -39,7 +40,8 @@ impl Excuse {
 }
 
 /// What qualifies a pass.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Reservations {
     /// The things that were turned off, or that the simulator cannot vary.
     pub not_varied: BTreeSet<Unvaried>,

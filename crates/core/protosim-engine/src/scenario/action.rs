@@ -4,17 +4,14 @@
 //! of one enum. Serde could derive that with `untagged`, but its errors would lose their reason and
 //! position. So most of this file implements the serde traits by hand.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{
     DeserializeOwned, Deserializer, EnumAccess, Error, IntoDeserializer as _, VariantAccess,
     Visitor,
 };
 use serde::{Deserialize, Serialize, Serializer};
-use serde_json::{Value, json};
 
 use crate::faults::{Fault, Selector};
 
@@ -34,7 +31,8 @@ pub enum Action<E> {
 ///
 /// A client first finishes its earlier requests: its share of the workload, and the requests of
 /// earlier steps. A client that is down sends the request after its restart.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Request {
     /// The clients.
@@ -129,34 +127,6 @@ impl<E: Serialize> Serialize for Action<E> {
 impl<'de, E: DeserializeOwned> Deserialize<'de> for Action<E> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_enum("Action", &NAMES, ActionVisitor(PhantomData))
-    }
-}
-
-/// The schema of a fault, extended by the other actions.
-impl<E: JsonSchema> JsonSchema for Action<E> {
-    fn schema_name() -> Cow<'static, str> {
-        "Action".into()
-    }
-
-    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let mut schema = Fault::json_schema(generator);
-        let others = [
-            ("request", generator.subschema_for::<Request>()),
-            ("expect", generator.subschema_for::<E>()),
-        ];
-        let variants = schema.get_mut("oneOf").and_then(Value::as_array_mut);
-        let variants = variants.expect("a fault is one of several");
-        for (name, content) in others {
-            variants.push(json!({
-                "type": "object",
-                "properties": { name: content },
-                "required": [name],
-                "additionalProperties": false,
-            }));
-        }
-        let description = "What a step does: an object with one field, the name of what is done.";
-        schema.insert("description".to_owned(), description.into());
-        schema
     }
 }
 

@@ -11,6 +11,7 @@
 //! - `sections`, `untyped`, `typed`: the traits of sections, their type-erased form, and
 //!   conversions.
 //! - `check`, `validate`, `source_location`: find invalid values, collect them, and locate them.
+//! - `schema`: the parts of the JSON Schema that cannot be derived.
 //! - `rename`: translates the names of nodes.
 //! - `around`: mixes a stored scenario with drawn faults.
 
@@ -19,6 +20,8 @@ pub mod around;
 pub mod check;
 pub mod packet_faults;
 mod rename;
+#[cfg(feature = "schema")]
+pub mod schema;
 pub(crate) mod sections;
 pub mod source_location;
 mod typed;
@@ -27,7 +30,6 @@ pub mod validate;
 
 use std::fmt;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -48,7 +50,8 @@ pub const FORMAT: u32 = 1;
 ///
 /// The framework uses scenarios without the types of their system. A system `G` draws and runs
 /// `Scenario<G>`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(
     deny_unknown_fields,
     bound(
@@ -56,13 +59,16 @@ pub const FORMAT: u32 = 1;
         deserialize = "S: Sections<Cluster: DeserializeOwned + Optional, Workload: DeserializeOwned, Budget: DeserializeOwned + Optional, Expectation: DeserializeOwned>"
     )
 )]
-#[schemars(
-    bound = "S: Sections<Cluster: Optional + Serialize + JsonSchema, Workload: JsonSchema, Budget: Optional + Serialize + JsonSchema + IsDefault, Expectation: JsonSchema>",
-    rename = "Scenario"
+#[cfg_attr(
+    feature = "schema",
+    schemars(
+        bound = "S: Sections<Cluster: Optional + Serialize + schemars::JsonSchema, Workload: schemars::JsonSchema, Budget: Optional + Serialize + schemars::JsonSchema + IsDefault, Expectation: schemars::JsonSchema>",
+        rename = "Scenario"
+    )
 )]
 pub struct Scenario<S: Sections = Untyped> {
     /// Always [`FORMAT`].
-    #[schemars(schema_with = "format_schema")]
+    #[cfg_attr(feature = "schema", schemars(schema_with = "schema::of_format"))]
     pub format: u32,
     /// The rule or the failure that the scenario shows, in one sentence. Empty if the scenario was
     /// drawn.
@@ -127,7 +133,8 @@ pub struct Scenario<S: Sections = Untyped> {
 ///
 /// Later packets and disk requests get other delays and losses, and other servers may be healed when
 /// the faults stop. In a run with a branch, the faults stop only at the end of its `duration`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Branch {
     /// The last moment that is unchanged.
@@ -282,13 +289,9 @@ const fn default_duration() -> Span {
     Span::from_secs(10)
 }
 
-/// The schema of `format`, which accepts only the current version.
-fn format_schema(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "description": "The version of the format.", "const": FORMAT })
-}
-
 /// The clocks at the start of the run. The share of each node follows from the seed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Clocks {
     /// The maximum error of the clock rate in either direction, in parts per million.
@@ -316,9 +319,10 @@ impl Default for Clocks {
 ///
 /// A replay as a regression compares everything: see [`Expect::is_met`]. A run checks only the
 /// states.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, bound(deserialize = "E: Deserialize<'de>"))]
-#[schemars(rename = "Expect")]
+#[cfg_attr(feature = "schema", schemars(rename = "Expect"))]
 pub struct Expect<E> {
     /// The expected verdict.
     pub verdict: ExpectedVerdict,
@@ -327,7 +331,7 @@ pub struct Expect<E> {
     pub property: Option<String>,
     /// The signature of the expected failure: sixteen hexadecimal digits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[0-9a-f]{16}$"))]
+    #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[0-9a-f]{16}$")))]
     pub signature: Option<String>,
     /// The states of nodes at the end of the run. By then, the faults have stopped, a quorum of
     /// replicas is healed, and the cluster is quiet.
@@ -352,7 +356,8 @@ impl<E> Default for Expect<E> {
 }
 
 /// An expected verdict. It is never unknown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ExpectedVerdict {
     /// No property is violated, and every required step happens.

@@ -4,7 +4,6 @@
 //! identifies a packet by numbers ([`PacketName`]), and a scenario by the names of its nodes and
 //! kind.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::{Kinds, PacketFault, PacketName};
@@ -13,7 +12,8 @@ use crate::faults::plan::number_of;
 use crate::names::NodeNames;
 
 /// The fault of one packet. It overrides the rates, and has no effect if the packet is never sent.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NamedPacketFault {
     /// The sender: `r0`, `c1`.

@@ -6,7 +6,6 @@
 
 use std::fmt::Debug;
 
-use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -17,12 +16,12 @@ use crate::names::NodeNames;
 
 /// A value that a scenario file can hold.
 pub trait Section:
-    Clone + Debug + Eq + Serialize + DeserializeOwned + JsonSchema + Send + Sync + 'static
+    Clone + Debug + Eq + Serialize + DeserializeOwned + Send + Sync + 'static
 {
 }
 
 impl<T> Section for T where
-    T: Clone + Debug + Eq + Serialize + DeserializeOwned + JsonSchema + Send + Sync + 'static
+    T: Clone + Debug + Eq + Serialize + DeserializeOwned + Send + Sync + 'static
 {
 }
 

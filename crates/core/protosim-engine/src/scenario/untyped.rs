@@ -10,13 +10,11 @@
 //! So [`SectionTypes::during`] keeps the types in a thread-local variable while a file is read.
 
 use std::any::Any;
-use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fmt::{self, Debug, Display};
 use std::ops::Deref;
 use std::sync::Arc;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -25,6 +23,7 @@ use super::source_location::Path;
 use super::validate::Validation;
 use crate::faults::Selector;
 use crate::names::NodeNames;
+use crate::sut::SystemUnderTest;
 
 /// The types of the sections that belong to a system.
 pub trait Sections {
@@ -55,9 +54,10 @@ pub struct Opaque<T: ?Sized>(pub(super) Arc<T>);
 
 /// The type of a section, of which only its system knows more.
 #[derive(Debug)]
-struct SectionType<T: ?Sized> {
+pub(super) struct SectionType<T: ?Sized> {
     read: fn(&mut dyn erased_serde::Deserializer<'_>) -> Result<Arc<T>, erased_serde::Error>,
-    schema: fn(&mut SchemaGenerator) -> Schema,
+    #[cfg(feature = "schema")]
+    pub(super) schema: super::schema::SectionSchema,
 }
 
 /// The types of a system's sections.
@@ -79,27 +79,27 @@ thread_local! {
 impl SectionTypes {
     /// The section types of the system `G`.
     #[must_use]
-    pub fn of<G>() -> Self
-    where
-        G: Sections<Cluster: Cluster, Workload: Workload, Expectation: Expectation>,
-        G::Budget: Section + Default,
-    {
+    pub fn of<G: SystemUnderTest>() -> Self {
         Self {
             cluster: SectionType {
                 read: |from| Ok(Arc::new(erased_serde::deserialize::<G::Cluster>(from)?)),
-                schema: SchemaGenerator::subschema_for::<G::Cluster>,
+                #[cfg(feature = "schema")]
+                schema: G::SECTION_SCHEMAS.cluster,
             },
             workload: SectionType {
                 read: |from| Ok(Arc::new(erased_serde::deserialize::<G::Workload>(from)?)),
-                schema: SchemaGenerator::subschema_for::<G::Workload>,
+                #[cfg(feature = "schema")]
+                schema: G::SECTION_SCHEMAS.workload,
             },
             budget: SectionType {
                 read: |from| Ok(Arc::new(erased_serde::deserialize::<G::Budget>(from)?)),
-                schema: SchemaGenerator::subschema_for::<G::Budget>,
+                #[cfg(feature = "schema")]
+                schema: G::SECTION_SCHEMAS.budget,
             },
             expectation: SectionType {
                 read: |from| Ok(Arc::new(erased_serde::deserialize::<G::Expectation>(from)?)),
-                schema: SchemaGenerator::subschema_for::<G::Expectation>,
+                #[cfg(feature = "schema")]
+                schema: G::SECTION_SCHEMAS.expectation,
             },
             default_cluster: || Arc::new(G::Cluster::default()),
             default_budget: || Arc::new(G::Budget::default()),
@@ -115,12 +115,12 @@ impl SectionTypes {
     }
 
     /// The section types of the scenario that this thread reads or describes.
-    fn current() -> Arc<Self> {
+    pub(super) fn current() -> Arc<Self> {
         TYPES.with_borrow(Clone::clone).expect("called inside of `SectionTypes::during`")
     }
 
     /// The type behind the object `T`.
-    fn behind<T: ?Sized + 'static>(&self) -> &SectionType<T> {
+    pub(super) fn behind<T: ?Sized + 'static>(&self) -> &SectionType<T> {
         let all: [&dyn Any; 4] = [&self.cluster, &self.workload, &self.budget, &self.expectation];
         all.into_iter().find_map(<dyn Any>::downcast_ref).expect("one of the four sections")
     }
@@ -383,20 +383,6 @@ impl<'de, T: ?Sized + 'static> Deserialize<'de> for Opaque<T> {
         (SectionTypes::current().behind::<T>().read)(&mut erased)
             .map(Self)
             .map_err(D::Error::custom)
-    }
-}
-
-impl<T: ?Sized + 'static> JsonSchema for Opaque<T> {
-    fn schema_name() -> Cow<'static, str> {
-        "Section".into()
-    }
-
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        (SectionTypes::current().behind::<T>().schema)(generator)
     }
 }
 

@@ -29,6 +29,8 @@ pub use self::rules::{ScenarioRules, Subject};
 pub use self::search::{Runner, Search, SeedPlan, ShrinkStrategy, Tuning};
 use crate::engine::{Process, Span};
 pub use crate::run::{ClientEvent, NodeView, Relevance};
+#[cfg(feature = "schema")]
+pub use crate::scenario::schema::SectionSchemas;
 pub use crate::scenario::sections::{Cluster, Expectation, Section, Workload};
 
 /// The messages between the nodes of the system `G`.
@@ -54,6 +56,13 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
 
     /// The directory of all scenarios with expected results. Every sweep replays them first.
     const SCENARIOS: &'static str = Self::REGRESSIONS;
+
+    /// Describes the system's sections in the JSON Schema that its command line prints.
+    ///
+    /// This is no bound on the sections, so that only a system with a command line has to compile
+    /// the schemas.
+    #[cfg(feature = "schema")]
+    const SECTION_SCHEMAS: SectionSchemas = SectionSchemas::ANY;
 
     /// The process on a node: a server or a client.
     type Node: Process<Event: 'static> + NodeView;

@@ -11,7 +11,6 @@ use protosim_engine::format;
 use protosim_engine::run::{Finding, Outcome};
 use protosim_engine::scenario::{Redraw, Scenario};
 use protosim_engine::system::System;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::cause::Cause;
@@ -31,7 +30,8 @@ const EVENT_BUDGET: u64 = 2_000_000;
 const INEVITABLE_PERCENT: u64 = 90;
 
 /// The share of failing runs as a function of the moment from which they differ.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "cli", derive(schemars::JsonSchema))]
 pub struct Decision {
     /// The first moment from which at least nine of ten runs fail. It is missing if other runs
     /// escape until the violation itself.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use protosim_engine::format::{count, counted, wall};
-use protosim_engine::run::{Effects, Hits, LapProgress, RequestCounts, RequestPair, RouteProgress};
+use protosim_engine::format::{count, counted};
+use protosim_engine::run::{
+    Effects, Excuse, Hits, RequestCounts, RequestPair, Reservations, RouteProgress,
+};
 
 /// Why a search in which no run failed has no verdict.
 pub const VACUOUS: &str = "no fault had an effect";
@@ -119,20 +121,6 @@ fn fault_rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
     }
     rows.extend(round_trip_rows(&effects.round_trips, is_verbose));
     rows
-}
-
-/// How much of a lap is done. `search_ns` is the wall time that all runs so far have taken.
-pub(super) fn lap(LapProgress { length, done }: &LapProgress, search_ns: u64) -> Option<Row> {
-    let done = done.len() as u64;
-    let rest = length.saturating_sub(done);
-    let rest_ns = search_ns.checked_div(done)?.saturating_mul(rest);
-    let text = if rest == 0 {
-        format!("complete: {} with planned faults", counted(done, "run"))
-    } else {
-        let share = format!("{done} of {} with planned faults", counted(*length, "run"));
-        format!("{share} · the rest takes about {}", wall(rest_ns))
-    };
-    Some(("plan", text))
 }
 
 /// How many of the planned faults at round trips have happened, and which have not.
@@ -258,18 +246,17 @@ pub(super) fn unsent(RequestCounts { planned, sent, .. }: RequestCounts) -> Stri
     format!("{unsent} of {planned} requests, because time ran out: raise `duration` to send more")
 }
 
+/// What a search has left unvaried, and what it has excused.
+pub(super) fn reservation_rows(reservations: &Reservations) -> Vec<Row> {
+    let reasons = reservations.not_varied.iter().map(|unvaried| unvaried.reason.clone());
+    let mut rows = labeled("not varied", reasons);
+    rows.extend(labeled("excused", reservations.excused.iter().map(Excuse::sentence)));
+    rows
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn rest_of_a_lap_is_forecast_from_its_runs_so_far() {
-        let progress = |length| LapProgress { length, done: [0, 1, 4].into() };
-        let text = |length| lap(&progress(length), 6_000_000_000).unwrap().1;
-        assert_eq!(text(3), "complete: 3 runs with planned faults");
-        assert_eq!(text(10), "3 of 10 runs with planned faults · the rest takes about 14.0 s");
-        assert_eq!(lap(&LapProgress::default(), 1), None);
-    }
 
     #[test]
     fn requested_kind_that_never_hits_is_named() {

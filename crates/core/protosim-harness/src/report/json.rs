@@ -16,6 +16,7 @@ use serde::{Serialize, Serializer};
 
 use super::additions::Fields;
 use super::costs::CostsRecord;
+use super::message::MessageRecord;
 use super::searched::Searched;
 use super::summary::Summary;
 use super::sweep_context::SweepContext;
@@ -69,26 +70,6 @@ pub struct RunRecord {
     explained: Explained,
     #[serde(flatten)]
     replay: Option<ReplayFields>,
-}
-
-/// What a finding says, both as text and as data.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
-pub struct MessageRecord {
-    /// The headline and the parts, as a terminal shows them.
-    #[serde(rename = "message")]
-    pub text: String,
-    /// The headline and the parts.
-    #[serde(flatten)]
-    pub description: Description,
-}
-
-impl MessageRecord {
-    /// The message of a finding in a cluster with this number of servers.
-    #[must_use]
-    pub fn of(system: &System, finding: &Finding, servers: u8) -> Self {
-        let description = system.readable(&finding.message, servers);
-        Self { text: description.to_string(), description }
-    }
 }
 
 /// The explanation of a failure in a record.

@@ -11,7 +11,7 @@ use protosim_engine::faults::Fault;
 use protosim_engine::fields::Fields;
 use protosim_engine::format;
 use protosim_engine::names::NodeNames;
-use protosim_engine::run::{ClientEvent, Listener, NodeView, Notice, PacketView};
+use protosim_engine::run::{ClientEvent, Listener, Notice, PacketView};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -203,17 +203,6 @@ fn open_write(write: &Write, zone: &str) -> Pending {
     Pending { since: write.started, what: format!("writes {} bytes to {zone}", write.bytes.len()) }
 }
 
-/// The inspected state of a process, or else its short text.
-pub(super) fn state_of(process: &dyn NodeView) -> Fields {
-    let mut fields = process.fields();
-    if fields == Fields::default()
-        && let Some(state) = process.state_text().filter(|state| !state.is_empty())
-    {
-        fields.add("state", state);
-    }
-    fields
-}
-
 impl Listener for Moment {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no state")]
     fn notify(&mut self, now: Time, notice: Notice<'_>) {
@@ -252,7 +241,9 @@ impl Listener for Moment {
                     is_open.then(|| Pending { since: now, what: event.text() });
             }
             // A node has handled one event. This is not a step of the scenario.
-            Notice::AfterStep(node, process) => self.nodes[node.index()].fields = state_of(process),
+            Notice::AfterStep(node, process) => {
+                self.nodes[node.index()].fields = process.fields_or_text();
+            }
             Notice::FaultBegins(Fault::Heal {}, nodes) => self.lift(Effect::Network, nodes),
             Notice::FaultBegins(Fault::Restart { .. }, nodes) => self.lift(Effect::Down, nodes),
             Notice::FaultBegins(fault, nodes) if Effect::of(fault).is_some() => {

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use protosim_engine::format::{count, counted};
-use protosim_engine::run::{Effects, Excuse, Reservations, Suspicion};
+use protosim_engine::run::{Effects, Reservations, Suspicion};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::color::{Palette, Tone};
-use super::effects::{Row, labeled};
+use super::effects::{Row, labeled, reservation_rows};
 
 /// The verdict of a search as a whole.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -223,16 +223,11 @@ impl Searched {
     }
 }
 
-pub(super) fn reservation_rows(reservations: &Reservations) -> Vec<Row> {
-    let reasons = reservations.not_varied.iter().map(|unvaried| unvaried.reason.clone());
-    let mut rows = labeled("not varied", reasons);
-    rows.extend(labeled("excused", reservations.excused.iter().map(Excuse::sentence)));
-    rows
-}
-
 #[cfg(test)]
 mod tests {
     use protosim_engine::run::{LapProgress, RouteProgress, Unvaried};
+
+    use protosim_engine::run::Excuse;
 
     use super::*;
 

@@ -5,6 +5,7 @@
 //! for a summary. A search may have several failures, so it prints [`one_screen`] for each.
 
 mod brief;
+#[cfg(feature = "cli")]
 mod sweep;
 
 use std::collections::BTreeMap;
@@ -15,11 +16,13 @@ use protosim_engine::format::{count, counted, seconds, time, wall};
 use protosim_engine::run::{FaultCounts, Finding, NOT_SIMULATED, Outcome, Verdict};
 use protosim_engine::system::System;
 
+#[cfg(feature = "cli")]
 pub(crate) use self::sweep::effort;
+#[cfg(feature = "cli")]
 pub(super) use self::sweep::tested;
+#[cfg(feature = "cli")]
 pub use self::sweep::{search_time, sweep};
-use super::effects::{self, Row};
-use super::searched::reservation_rows;
+use super::effects::{self, Row, reservation_rows};
 use super::summary::Unmet;
 use crate::explain::{Cause, Explanation};
 use crate::report::color::{Palette, Tone};

@@ -13,11 +13,11 @@ use protosim_engine::names::Party;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Conditions that each of the selected nodes must meet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "cli", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Expectation {
     /// The nodes. At least one must match the selector.

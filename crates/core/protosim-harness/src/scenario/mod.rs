@@ -9,7 +9,9 @@
 
 mod expectation;
 pub mod file;
+#[cfg(feature = "cli")]
 pub mod readable;
+#[cfg(feature = "cli")]
 pub mod schema;
 mod workload;
 

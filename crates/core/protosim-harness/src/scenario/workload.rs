@@ -8,11 +8,11 @@ use protosim_engine::engine::Span;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The section `workload`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "cli", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Workload {
     /// The number of requests of all clients together before the faults stop.

@@ -24,6 +24,7 @@ pub mod regressions;
 pub mod report;
 pub mod review;
 pub mod settings;
+#[cfg(feature = "cli")]
 pub mod shards;
 pub mod shrink;
 pub mod sweep;

@@ -25,6 +25,7 @@ use crate::report::color::Palette;
 use crate::report::event_at::SharedText;
 use crate::report::grid::{Detail, Grid};
 use crate::report::html::{self, Diagram};
+#[cfg(feature = "cli")]
 use crate::report::json::Explained;
 use crate::report::text::{self, FailureContext, NextStep};
 use crate::scenario::file::text_of;
@@ -230,6 +231,7 @@ impl<'a> Report<'a> {
     }
 
     /// The report for programs.
+    #[cfg(feature = "cli")]
     #[must_use]
     pub fn explained(&self) -> Explained {
         Explained::of(self.system, &self.outcome, &self.context)

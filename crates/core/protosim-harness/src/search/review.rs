@@ -9,11 +9,11 @@ use protosim_engine::engine::Mutation;
 use protosim_engine::format::{count, counted};
 use protosim_engine::run::Outcome;
 use protosim_engine::system::System;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 /// Whether a test notices a mistake.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "cli", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Detection {
     /// A run failed because of the mistake.

@@ -4,7 +4,6 @@
 //! out. Only the sectors that the system must be able to lose *may become corrupt*, so the model
 //! can refuse a fault.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::Zone;
@@ -66,7 +65,8 @@ impl WriteFault {
 }
 
 /// The sector to corrupt, among those that may become corrupt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", rename_all_fields = "kebab-case", deny_unknown_fields)]
 pub enum CorruptionTarget {
     /// A sector of the last durable write.
@@ -83,7 +83,8 @@ pub enum CorruptionTarget {
 }
 
 /// A kind of corruption.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Corruption {
     /// One bit is flipped.

@@ -4,14 +4,14 @@
 //! outcome of each request. Linux machines do not use it. The *tail* is a rare, long delay on top
 //! of the usual latency. A *torn* write leaves some of its sectors old.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::random::MILLION;
 use crate::engine::time::Span;
 
 /// The latency of disks, the effect of crashes on writes under way, and the rates of random faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DiskRates {
     /// The minimum latency of a write.

@@ -8,7 +8,6 @@ mod part;
 mod tests;
 mod text;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::part::{
@@ -17,7 +16,8 @@ pub use self::part::{
 };
 
 /// The description of a violation. It displays as plain text.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Description {
     /// What went wrong, in one line.
     pub headline: String,

@@ -1,12 +1,12 @@
 //! The kinds of evidence. Their doc comments also describe them in the schema of the JSON records.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::Time;
 
 /// A piece of a finding's description. Later versions may add kinds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Part {
     /// A paragraph.
@@ -88,7 +88,8 @@ pub enum Part {
 }
 
 /// An entry of a list.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ListItem {
     /// The entry's first line.
     pub text: String,
@@ -97,7 +98,8 @@ pub struct ListItem {
 }
 
 /// A value and its label.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Labeled {
     /// For example, the name of a column.
     pub label: String,
@@ -106,7 +108,8 @@ pub struct Labeled {
 }
 
 /// An event of a timeline.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TimedLine {
     /// The event's virtual time.
     pub at_ns: u64,
@@ -117,7 +120,8 @@ pub struct TimedLine {
 }
 
 /// An operation in the history of a run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TimedOperation {
     /// The virtual time of the operation's call.
     pub call_ns: u64,
@@ -130,7 +134,8 @@ pub struct TimedOperation {
 }
 
 /// A step of one of two activities.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SideStep {
     /// The index of the activity in `sides`.
     pub side: usize,
@@ -142,7 +147,8 @@ pub struct SideStep {
 }
 
 /// The kinds of steps.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum StepRole {
     /// The activity does something, such as a statement.
@@ -157,7 +163,8 @@ pub enum StepRole {
 }
 
 /// A row of a database that is not as expected.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DifferingRow {
     /// The name of the row's table.
     pub table: String,
@@ -168,7 +175,8 @@ pub struct DifferingRow {
 }
 
 /// How a row differs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum RowChange {
     /// The row should not exist.
@@ -183,7 +191,8 @@ pub enum RowChange {
 }
 
 /// A wrong value in a row.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CellChange {
     /// The name of the value's column.
     pub column: String,

@@ -67,6 +67,7 @@ Likely cause and fix (a guess, not tested)
     assert_eq!(sample().to_string(), expected);
 }
 
+#[cfg(feature = "schema")]
 #[test]
 fn sample_has_all_kinds_and_all_fields() {
     let schema = schemars::schema_for!(Part).to_value();

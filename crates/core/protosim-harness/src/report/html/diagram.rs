@@ -19,7 +19,6 @@ use serde::Serialize;
 use super::programs::Programs;
 use super::states::{Role, States};
 use super::texts::Texts;
-use crate::report::moment::state_of;
 
 /// The most events that a diagram shows. Of a longer run, it shows the end.
 const EVENTS_MAX: u64 = 1 << 17;
@@ -168,8 +167,8 @@ impl Diagram {
         if self.is_recording && node.number() < self.names.servers {
             let (role, fields) = match process {
                 None => (Role::Down, Fields::default()),
-                Some(process) if process.is_leader() => (Role::Leader, state_of(process)),
-                Some(process) => (Role::Follower, state_of(process)),
+                Some(process) if process.is_leader() => (Role::Leader, process.fields_or_text()),
+                Some(process) => (Role::Follower, process.fields_or_text()),
             };
             self.rows.states.push(now, node, role, &fields, &mut self.texts);
             let programs = process.map(NodeView::programs).unwrap_or_default();

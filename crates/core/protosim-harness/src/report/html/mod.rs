@@ -11,6 +11,7 @@ mod diagram;
 mod programs;
 mod run;
 mod states;
+#[cfg(feature = "cli")]
 mod sweep;
 mod texts;
 
@@ -26,6 +27,7 @@ use serde_json::Value;
 
 pub use self::diagram::Diagram;
 pub use self::run::run;
+#[cfg(feature = "cli")]
 pub use self::sweep::sweep;
 
 const PAGE: &str = include_str!("page/page.html");

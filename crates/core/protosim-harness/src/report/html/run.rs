@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::clients::Clients;
 use super::diagram::Diagram;
 use crate::explain::{Cause, Explanation};
-use crate::report::json::MessageRecord;
+use crate::report::message::MessageRecord;
 use crate::report::text::FailureContext;
 
 /// A cause of the finding, as the page shows it.

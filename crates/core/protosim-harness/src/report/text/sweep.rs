@@ -1,7 +1,7 @@
 //! The summary of a sweep for a terminal: its verdict, and one row for each figure.
 
 use protosim_engine::format::{self, count, counted, signature, wall};
-use protosim_engine::run::{ERROR, Finding, NOT_SIMULATED, Purpose};
+use protosim_engine::run::{ERROR, Finding, LapProgress, NOT_SIMULATED, Purpose};
 
 use super::{HOST_CHANGED_HINT, fault_counts, skipped, withheld};
 use crate::report::additions::Additions;
@@ -210,7 +210,7 @@ pub(in crate::report) fn tested(summary: &Summary, context: &SweepContext) -> Ve
         None => effects::rows(&summary.effects, summary.seeds, context.is_verbose),
     };
     rows.extend(guidance(summary, context));
-    rows.extend(effects::lap(&summary.effects.lap, search_time(context)));
+    rows.extend(lap(&summary.effects.lap, search_time(context)));
     rows.extend(context.additions.notes.clone());
     rows.extend(context.searched(summary).rows());
     if summary.drawn_requests.falls_short {
@@ -334,5 +334,33 @@ fn virtual_time(ns: u128) -> String {
         (0, 0, _) => format!("{minutes} min {rest} s"),
         (0, ..) => format!("{hours} h {minutes} min"),
         _ => format!("{days} d {hours} h"),
+    }
+}
+
+/// How much of a lap is done. `search_ns` is the wall time that all runs so far have taken.
+fn lap(LapProgress { length, done }: &LapProgress, search_ns: u64) -> Option<Row> {
+    let done = done.len() as u64;
+    let rest = length.saturating_sub(done);
+    let rest_ns = search_ns.checked_div(done)?.saturating_mul(rest);
+    let text = if rest == 0 {
+        format!("complete: {} with planned faults", counted(done, "run"))
+    } else {
+        let share = format!("{done} of {} with planned faults", counted(*length, "run"));
+        format!("{share} · the rest takes about {}", wall(rest_ns))
+    };
+    Some(("plan", text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rest_of_a_lap_is_forecast_from_its_runs_so_far() {
+        let progress = |length| LapProgress { length, done: [0, 1, 4].into() };
+        let text = |length| lap(&progress(length), 6_000_000_000).unwrap().1;
+        assert_eq!(text(3), "complete: 3 runs with planned faults");
+        assert_eq!(text(10), "3 of 10 runs with planned faults · the rest takes about 14.0 s");
+        assert_eq!(lap(&LapProgress::default(), 1), None);
     }
 }

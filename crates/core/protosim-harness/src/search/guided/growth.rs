@@ -2,7 +2,6 @@
 //! is likely to find more.
 
 use protosim_engine::format::count;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The most samples that are kept. A longer search keeps every other one.
@@ -16,7 +15,8 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 const PLOT_WIDTH: u64 = 12;
 
 /// The abstract states of one guided search over time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "cli", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Growth {
     /// The milliseconds since the start, and the number of states by then.
