@@ -1,16 +1,20 @@
 #!/usr/bin/env bash
 # Compares the CPU time of the last commit with that of another one, each in a fresh clone.
-# Usage: bench/build-times.sh COMMIT [main] [test] [install] [sweep]    (default: all four)
+# Usage: bench/build-times.sh COMMIT [BENCHMARK...]    (default: all)
 #
 #   main      cargo run -p vsr-sim -- --seed 42 --replicas 5
 #   test      cargo test --workspace: the build, the run, and their sum
+#   plain     the same for a plain cargo test
+#   protocol  the first test of the protocol guide in a new package: its debug and release builds,
+#             and a sweep with each
+#   service   the first build of the test in the guide to VSR services
 #   install   cargo install of the protosim command
 #   sweep     a release build of vsr-sim and vsr-kv, and sweeps with it
 #
 # The two sides take turns. Use an idle machine: other work inflates even CPU times.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-usage="usage: bench/build-times.sh COMMIT [main] [test] [install] [sweep]"
+usage="usage: bench/build-times.sh COMMIT [main] [test] [plain] [protocol] [service] [install] [sweep]"
 declare -A commits
 commits[old]=$(git rev-parse --verify "${1:?$usage}")
 commits[new]=$(git rev-parse HEAD)
@@ -40,11 +44,57 @@ compare() {
   report "$1" 1
 }
 
-install_protosim() {
-  local package=crates/protosim-cli
-  # In older commits, the library's package has the command.
-  [ -d $package ] || package=crates/protosim
-  cargo install --locked --path $package --root target/installed
+# compare_tests NAME OPTIONS...
+compare_tests() {
+  compare "$1 build" cargo test "${@:2}" --no-run
+  compare "$1 run" cargo test "${@:2}"
+  report "$1 total" 2
+}
+
+# create_packages GUIDE BLOCKS DEPENDENCIES: gives each side a package outside its checkout, with the
+# first BLOCKS blocks of Rust in the guide. ADDRESS in the dependencies stands for the checkout.
+create_packages() {
+  for side in old new; do
+    local package=$scratch/$side-user
+    local address="git = \"file://$scratch/$side\", rev = \"${commits[$side]}\""
+    cargo new --quiet --vcs none "$package"
+    echo "${3//ADDRESS/$address}" >>"$package/Cargo.toml"
+    awk -v blocks="$2" '/^```$/ { inside = 0 } inside; /^```rust$/ { inside = blocks-- > 0 }' \
+      "$scratch/$side/docs/$1" >"$package/src/main.rs"
+    (cd "$package" && cargo fetch --quiet)
+  done
+}
+
+# Runs a command in the package that belongs to the current checkout.
+in_package() {
+  (cd "$PWD-user" && "$@")
+}
+
+compare_protocol() {
+  create_packages guides/rust-protocol.md 2 'protosim = { ADDRESS }'
+  compare "debug build" in_package cargo test --no-run
+  compare "release build" in_package cargo test --no-run --release
+
+  # The guide's server has a bug, which would end a sweep early. It passes if all answers are 0.
+  sed -i 's/answer(request, self.0)/answer(request, 0)/; s/^\( *\)\*value$/\10/' \
+    "$scratch"/{old,new}-user/src/main.rs
+  for side in old new; do
+    (cd "$scratch/$side-user" && cargo test --quiet --no-run && cargo test --quiet --no-run --release)
+  done 2>/dev/null
+  for _ in 1 2 3; do
+    compare "debug sweep" in_package env PROTOSIM_SEED=0..500 cargo test
+    compare "release sweep" in_package env PROTOSIM_SEED=0..10000 cargo test --release
+  done
+}
+
+compare_service() {
+  create_packages vsr/state-machine.md 1 'serde = { version = "1", features = ["derive"] }
+vsr-node = { ADDRESS, features = ["cli"] }
+[dev-dependencies]
+vsr-sim = { ADDRESS }
+[profile.test.package."*"]
+debug = false'
+  compare "service build" in_package cargo test --no-run
 }
 
 for side in old new; do
@@ -52,16 +102,15 @@ for side in old new; do
   (cd "$scratch/$side" && git checkout --quiet "${commits[$side]}" && cargo fetch --quiet --locked)
 done
 
-for benchmark in ${benchmarks:-main test install sweep}; do
-  rm -rf "$scratch"/{old,new}/target
+for benchmark in ${benchmarks:-main test plain protocol service install sweep}; do
+  rm -rf "$scratch"/{old,new}{/target,-user}
   case $benchmark in
     main) compare "main job" cargo run -p vsr-sim -- --seed 42 --replicas 5 ;;
-    test)
-      compare "test build" cargo test --workspace --no-run
-      compare "test run" cargo test --workspace
-      report "test total" 2
-      ;;
-    install) compare install install_protosim ;;
+    test) compare_tests test --workspace ;;
+    plain) compare_tests plain ;;
+    protocol) compare_protocol ;;
+    service) compare_service ;;
+    install) compare install cargo install --locked --path crates/protosim-cli --root target/bin ;;
     sweep)
       compare "release build" cargo build --release -p vsr-sim -p vsr-kv
       for profile in swarm swarm swarm mixed mixed mixed; do
