@@ -59,6 +59,8 @@ pub(crate) type Map<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<Mixer>>;
 /// such numbers it is an array, which is faster in a long history.
 #[derive(Debug)]
 pub(crate) struct ByValue<T> {
+    /// The values below this number are in the array, which grows as they appear.
+    count: usize,
     low: Vec<T>,
     high: Map<u32, T>,
 }
@@ -66,12 +68,19 @@ pub(crate) struct ByValue<T> {
 impl<T: Clone + Default> ByValue<T> {
     /// A map for about `count` values.
     pub(crate) fn new(count: usize) -> Self {
-        Self { low: vec![T::default(); count], high: Map::default() }
+        Self { count, low: Vec::new(), high: Map::default() }
     }
 
     /// The entry of a value. It has the default at first.
     pub(crate) fn of(&mut self, value: u32) -> &mut T {
-        self.low.get_mut(value as usize).unwrap_or_else(|| self.high.entry(value).or_default())
+        let index = value as usize;
+        if index >= self.count {
+            return self.high.entry(value).or_default();
+        }
+        if index >= self.low.len() {
+            self.low.resize(index + 1, T::default());
+        }
+        &mut self.low[index]
     }
 }
 

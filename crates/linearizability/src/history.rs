@@ -205,6 +205,8 @@ impl Occupation {
 }
 
 fn refuse_overlap(mut occupations: Vec<Occupation>) -> Result<(), HistoryError> {
+    // This takes almost linear time, and usually leaves nothing to do for the second sort.
+    occupations.sort_by_key(|occupation| occupation.process);
     occupations.sort_unstable();
     for &[first, second] in occupations.array_windows() {
         if first.process == second.process && (first.is_pending || second.call < first.returned) {

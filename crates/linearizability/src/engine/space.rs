@@ -50,7 +50,8 @@ pub(crate) struct ModelSpace<'a, M: Model> {
     states: Vec<M::State>,
     /// The memory of all states in bytes.
     states_size: usize,
-    numbers: HashTable<u32>,
+    /// The number of each state, beside its hash. So growing the table does not read the states.
+    numbers: HashTable<(u32, u64)>,
     classes: Vec<u32>,
     members: Vec<&'a Operation<M::Input, M::Output>>,
     reads: Vec<bool>,
@@ -120,14 +121,14 @@ impl<'a, M: Model> ModelSpace<'a, M> {
     fn number(&mut self, state: M::State) -> u32 {
         let hash = hash_of(&state);
         let states = &self.states;
-        if let Some(&number) = self.numbers.find(hash, |&number| states[number as usize] == state) {
+        let is_equal = |&(number, _): &(u32, u64)| states[number as usize] == state;
+        if let Some(&(number, _)) = self.numbers.find(hash, is_equal) {
             return number;
         }
         let number = u32::try_from(self.states.len()).expect("memory for 2^32 states");
         self.states_size += size_of::<M::State>() + self.model.state_size(&state);
         self.states.push(state);
-        let states = &self.states;
-        self.numbers.insert_unique(hash, number, |&other| hash_of(&states[other as usize]));
+        self.numbers.insert_unique(hash, (number, hash), |&(_, hash)| hash);
         number
     }
 }

@@ -112,6 +112,22 @@ fn allows<V: Ord>(state: &BTreeSet<V>, input: &SetInput<V>, output: Option<&SetO
     }
 }
 
+/// Pairs the sorted elements of a read with their numbers. Most of them were in the read before, and
+/// finding them there is faster than asking `number`, which looks into a large hash table.
+fn renumber<'a, V: Ord>(
+    read: &'a [V],
+    before: &[(&V, u32)],
+    mut number: impl FnMut(&'a V) -> u32,
+) -> Vec<(&'a V, u32)> {
+    let mut before = before.iter().peekable();
+    let numbered = |element| {
+        while before.next_if(|(other, _)| *other < element).is_some() {}
+        let known = before.next_if(|(other, _)| other.cmp(&element).is_eq());
+        (element, known.map_or_else(|| number(element), |&(_, known)| known))
+    };
+    read.iter().map(numbered).collect()
+}
+
 impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
     type State = BTreeSet<V>;
     type Input = SetInput<V>;
@@ -164,6 +180,7 @@ impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
             *numbers.entry(element).or_insert(next)
         };
         let mut steps = Vec::with_capacity(operations.len());
+        let mut last_read = Vec::new();
         for operation in operations {
             steps.push(match (&operation.input, operation.output()) {
                 (SetInput::Add(element), None | Some(SetOutput::Done(()))) => {
@@ -174,7 +191,8 @@ impl<V: Clone + Ord + Hash + Debug> Model for Set<V> {
                 (SetInput::Read, Some(SetOutput::Elements(read)))
                     if read.windows(2).all(|pair| pair[0] < pair[1]) =>
                 {
-                    SetStep::Read(read.iter().map(&mut number).collect())
+                    last_read = renumber(read, &last_read, &mut number);
+                    SetStep::Read(last_read.iter().map(|&(_, number)| number).collect())
                 }
                 _ => return None,
             });

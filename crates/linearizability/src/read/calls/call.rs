@@ -167,6 +167,8 @@ impl Calls {
         }
         let place = |(index, call): (usize, &Call)| (call.process, call.call, call.returned, index);
         let mut order: Vec<_> = self.calls.iter().enumerate().map(place).collect();
+        // This takes almost linear time, and usually leaves nothing to do for the second sort.
+        order.sort_by_key(|&(process, ..)| process);
         order.sort_unstable();
         let (mut last, mut overlaps) = (None::<(u64, i64)>, 0);
         for (process, .., index) in order {

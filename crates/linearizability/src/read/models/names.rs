@@ -6,7 +6,7 @@
 
 use crate::hash::Map;
 use crate::read::values::spelling::{Spelling, spell};
-use crate::read::values::tape::{Atom, Node, Tape};
+use crate::read::values::tape::{ByAtom, Node, Tape};
 use crate::workloads::Text;
 use crate::{Symbol, Symbols};
 
@@ -23,9 +23,9 @@ pub(crate) struct Names<'a> {
 }
 
 /// The keys or the values that have names.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Table {
-    atoms: Map<Atom, Symbol>,
+    atoms: ByAtom<Option<Symbol>>,
     /// All other values, by their exact spelling.
     others: Map<String, Symbol>,
     /// For each symbol, the first value that has this name.
@@ -35,10 +35,14 @@ struct Table {
 }
 
 impl Table {
+    fn new(tape: &Tape) -> Self {
+        Self { atoms: ByAtom::new(tape), others: Map::default(), owners: Vec::new(), twins: None }
+    }
+
     #[inline]
     fn name(&mut self, tape: &Tape, node: Node, spelling: Spelling, all: &mut Symbols) -> Symbol {
-        match tape.atom(node).and_then(|atom| self.atoms.get(&atom)) {
-            Some(&symbol) => symbol,
+        match tape.atom(node).and_then(|atom| *self.atoms.of(atom)) {
+            Some(symbol) => symbol,
             None => self.add(tape, node, spelling, all),
         }
     }
@@ -46,7 +50,7 @@ impl Table {
     fn add(&mut self, tape: &Tape, node: Node, spelling: Spelling, all: &mut Symbols) -> Symbol {
         let mut intern = || all.intern(spell(tape, node, spelling).as_bytes());
         let symbol = if let Some(atom) = tape.atom(node) {
-            *self.atoms.entry(atom).or_insert_with(intern)
+            *self.atoms.of(atom).get_or_insert_with(intern)
         } else {
             let exact = spell(tape, node, Spelling::Exact).into_owned();
             if let Some(&symbol) = self.others.get(&exact) {
@@ -65,7 +69,8 @@ impl Table {
 impl<'a> Names<'a> {
     /// `spelling` is that of the values.
     pub(crate) fn new(tape: &'a Tape, key_spelling: Spelling, spelling: Spelling) -> Self {
-        let (symbols, keys, values, texts) = Default::default();
+        let (symbols, texts) = Default::default();
+        let (keys, values) = (Table::new(tape), Table::new(tape));
         Self { tape, key_spelling, spelling, symbols, keys, values, texts }
     }
 

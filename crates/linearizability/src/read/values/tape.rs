@@ -1,5 +1,6 @@
 //! Values of JSON and EDN as numbers in one array, because a history has millions of them.
 
+use crate::hash::ByValue;
 use crate::{Symbol, Symbols};
 use std::borrow::Cow;
 
@@ -10,6 +11,22 @@ pub(crate) struct Scalar(u32);
 /// A scalar with its type. Two atoms are equal if their values are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Atom(u32);
+
+/// A map from the atoms of a tape. It uses arrays where it can, because a file tends to name its
+/// values in order, and a large hash table would miss the processor's cache for each of them.
+#[derive(Debug)]
+pub(crate) struct ByAtom<T>([ByValue<T>; LIST as usize]);
+
+impl<T: Clone + Default> ByAtom<T> {
+    pub(crate) fn new(tape: &Tape) -> Self {
+        Self(std::array::from_fn(|_| ByValue::new(tape.tokens.len())))
+    }
+
+    /// The entry of an atom. It has the default at first.
+    pub(crate) fn of(&mut self, atom: Atom) -> &mut T {
+        self.0[(atom.0 >> KIND_SHIFT) as usize].of(atom.0 & NUMBER_MAX)
+    }
+}
 
 /// The position of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
