@@ -51,16 +51,22 @@ compare_tests() {
   report "$1 total" 2
 }
 
-# create_packages GUIDE BLOCKS DEPENDENCIES: gives each side a package outside its checkout, with the
-# first BLOCKS blocks of Rust in the guide. ADDRESS in the dependencies stands for the checkout.
+# blocks LANGUAGE COUNT FILE: prints the first code blocks of a language in a Markdown file.
+blocks() {
+  awk -v fence="\`\`\`$1" -v count="$2" \
+    '/^```$/ { inside = 0 } inside; $0 == fence { inside = count-- > 0 }' "$3"
+}
+
+# create_packages GUIDE BLOCKS DEPENDENCIES: gives each side a package outside its checkout, with its
+# guide's first BLOCKS blocks of Rust, and the lines that the guide adds to the manifest.
+# ADDRESS in the dependencies stands for the checkout.
 create_packages() {
   for side in old new; do
-    local package=$scratch/$side-user
+    local package=$scratch/$side-user guide=$scratch/$side/docs/$1
     local address="git = \"file://$scratch/$side\", rev = \"${commits[$side]}\""
     cargo new --quiet --vcs none "$package"
-    echo "${3//ADDRESS/$address}" >>"$package/Cargo.toml"
-    awk -v blocks="$2" '/^```$/ { inside = 0 } inside; /^```rust$/ { inside = blocks-- > 0 }' \
-      "$scratch/$side/docs/$1" >"$package/src/main.rs"
+    { echo "${3//ADDRESS/$address}" && blocks toml 1 "$guide"; } >>"$package/Cargo.toml"
+    blocks rust "$2" "$guide" >"$package/src/main.rs"
     (cd "$package" && cargo fetch --quiet)
   done
 }
@@ -91,9 +97,7 @@ compare_service() {
   create_packages vsr/state-machine.md 1 'serde = { version = "1", features = ["derive"] }
 vsr-node = { ADDRESS, features = ["cli"] }
 [dev-dependencies]
-vsr-sim = { ADDRESS }
-[profile.test.package."*"]
-debug = false'
+vsr-sim = { ADDRESS }'
   compare "service build" in_package cargo test --no-run
 }
 

@@ -225,9 +225,7 @@ impl Searched {
 
 #[cfg(test)]
 mod tests {
-    use protosim_engine::run::{LapProgress, RouteProgress, Unvaried};
-
-    use protosim_engine::run::Excuse;
+    use protosim_engine::run::{Excuse, LapProgress, RouteProgress, Unvaried};
 
     use super::*;
 
