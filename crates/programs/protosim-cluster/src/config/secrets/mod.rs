@@ -2,7 +2,7 @@
 //!
 //! A program may print a token, and a test runner may escape it, or print half of it. So a value is
 //! replaced by `${NAME}` wherever it appears, and so is any long fragment of it. Texts are searched
-//! both as they are and [without their escapes](unescape).
+//! both as they are and [without their escapes](mod@unescape).
 //!
 //! The name of a test is more than output: it identifies the test in scenarios, signatures and the
 //! history, and the test runner must get it back. Two rules keep such names usable:
