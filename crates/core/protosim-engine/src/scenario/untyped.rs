@@ -27,13 +27,13 @@ use crate::sut::SystemUnderTest;
 
 /// The types of the sections that belong to a system.
 pub trait Sections {
-    /// [`SystemUnderTest::Cluster`](crate::sut::SystemUnderTest::Cluster).
+    /// [`SystemUnderTest::Cluster`].
     type Cluster;
-    /// [`SystemUnderTest::Workload`](crate::sut::SystemUnderTest::Workload).
+    /// [`SystemUnderTest::Workload`].
     type Workload;
-    /// [`SystemUnderTest::Budget`](crate::sut::SystemUnderTest::Budget).
+    /// [`SystemUnderTest::Budget`].
     type Budget;
-    /// [`SystemUnderTest::Expectation`](crate::sut::SystemUnderTest::Expectation).
+    /// [`SystemUnderTest::Expectation`].
     type Expectation;
 }
 

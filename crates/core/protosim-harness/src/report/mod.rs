@@ -1,9 +1,11 @@
 //! Reports about runs, for people and for programs.
 //!
 //! The result of a run, or the [`summary`] of a sweep, is rendered as [`text`] for a terminal, as
-//! [`json`] for tools, or as an [`html`] page. [`grid`], [`transcript`], [`moment`] and [`event_at`]
+//! `json` for tools, or as an [`html`] page. [`grid`], `transcript`, `moment` and [`event_at`]
 //! listen to a replay, and show what happens in it. [`sentences`] describes a scenario, and
-//! [`searched`] says how far a search has got. [`sweep_context`] decides the verdict of a sweep.
+//! `searched` says how far a search has got. `sweep_context` decides the verdict of a sweep.
+//!
+//! The modules that only commands use need the feature `cli`.
 
 #[cfg(feature = "cli")]
 pub mod additions;

@@ -1,7 +1,7 @@
 //! Reports for people: the verdict first, then both sides of the contradiction, what led to it, and
 //! commands to copy.
 //!
-//! Commands and tests print [`run`] for a single run, [`unmet`] for a regression, and [`sweep()`]
+//! Commands and tests print [`run`] for a single run, [`unmet`] for a regression, and `sweep`
 //! for a summary. A search may have several failures, so it prints [`one_screen`] for each.
 
 mod brief;
