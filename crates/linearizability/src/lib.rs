@@ -90,6 +90,7 @@ mod stream;
 mod symbols;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "transactions")]
 pub mod transactions;
 mod verdict;
 mod witness;

@@ -84,7 +84,8 @@ pub use protosim_harness::report::summary::Summary;
 pub use protosim_harness::search::review::{Detection, Review, Tried};
 pub use protosim_harness::search::shrink::Shrunk;
 pub use protosim_harness::testing::{Failed, Unmodelled};
+#[cfg(feature = "transactions")]
+pub use protosim_protocol::{Access, Accesses, Level};
 pub use protosim_protocol::{
-    Access, Accesses, Draw, Fields, Input, Level, Output, Protocol, Request, Servers, Test,
-    Untested, Value, same, test,
+    Draw, Fields, Input, Output, Protocol, Request, Servers, Test, Untested, Value, same, test,
 };

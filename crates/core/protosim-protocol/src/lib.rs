@@ -42,12 +42,14 @@ use std::any::type_name;
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 
+#[cfg(feature = "transactions")]
 pub use linearizability::transactions::{Access, Level};
 use protosim_engine::engine::process::{Context, Effect};
 pub use protosim_engine::engine::{Boot, LocalTime, Span, Token};
 use protosim_engine::engine::{DiskError, NodeIndex, WallTime, Zone};
 pub use protosim_engine::fields::{Fields, Value};
 use protosim_harness::scenario::{Expectation, Workload};
+#[cfg(feature = "transactions")]
 pub use protosim_harness::testing::transactions::Accesses;
 pub use protosim_harness::testing::{Draw, DrawId};
 use serde::de::DeserializeOwned;

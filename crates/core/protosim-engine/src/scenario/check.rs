@@ -119,7 +119,7 @@ impl<'a> Check<'a> {
     fn rates(&mut self, path: &Path) {
         let Scenario { network, disk, clock, .. } = self.scenario;
         // Searching the JSON also finds the rates in steps and in the system's own sections.
-        let json = serde_json::to_value(self.scenario).expect("a scenario can be written");
+        let json = json_of(self.scenario);
         for Leaf { path, name, value } in leaves(path, "", &json) {
             let is_rate = name.ends_with("_ppm") && name != "skew_ppm";
             if is_rate && value.as_u64().is_some_and(|rate| rate > MILLION.into()) {
@@ -365,12 +365,19 @@ fn parties(system: &System, event: WorldEventName, kind: &str) -> (Party, Party)
 
 /// All selectors in a fault, and where each is in the file.
 fn selectors_in(path: &Path, fault: &Fault) -> Vec<(Path, Selector)> {
-    let written = serde_json::to_value(fault).expect("a fault can be written");
+    let written = json_of(fault);
     let selector = |Leaf { path, value, .. }: Leaf<'_>| {
         let selector = Selector::new(value.as_str()?);
         fault.selectors().contains(&&selector).then_some((path, selector))
     };
     leaves(path, "", &written[fault.name()]).into_iter().filter_map(selector).collect()
+}
+
+/// A part of a scenario as JSON. `serde_json::to_value` would compile all of its types again, for
+/// another serializer.
+fn json_of(part: &impl serde::Serialize) -> Value {
+    let text = serde_json::to_string(part).expect("a scenario can be written");
+    text.parse().expect("serde_json reads what it writes")
 }
 
 /// A JSON value that is neither an object nor an array.

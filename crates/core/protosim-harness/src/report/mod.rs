@@ -27,6 +27,7 @@ pub mod moment;
 mod profile;
 #[cfg(feature = "cli")]
 pub mod searched;
+#[cfg(feature = "cli")]
 pub mod sentences;
 pub mod summary;
 #[cfg(feature = "cli")]

@@ -20,6 +20,7 @@ mod draw;
 mod environment;
 mod failure;
 mod options;
+#[cfg(feature = "transactions")]
 pub mod transactions;
 mod unmodelled;
 

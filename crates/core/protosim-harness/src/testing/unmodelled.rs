@@ -7,9 +7,11 @@ use std::fmt::{self, Debug};
 use std::hash::Hash;
 
 use linearizability::History;
+#[cfg(feature = "transactions")]
 use linearizability::transactions::Level;
 use protosim_engine::model::{HistoryVerdict, judge, nondeterministic, sequential};
 
+#[cfg(feature = "transactions")]
 use super::transactions::{self, Accesses};
 
 /// Judges a history of operations `O` and answers `A`, with a limit on the steps of the checker.
@@ -74,6 +76,7 @@ where
     /// reads don't matter. An error has the accesses of a transaction that aborted. Appended
     /// elements and written values must be unique for their key, such as
     /// [`Draw::unique`](super::Draw::unique).
+    #[cfg(feature = "transactions")]
     pub fn transactions(
         self,
         level: Level,

@@ -30,6 +30,7 @@ mod shortcuts;
 mod simplify;
 mod size;
 mod stalls;
+#[cfg(feature = "cli")]
 pub mod without;
 
 use std::collections::BTreeMap;
