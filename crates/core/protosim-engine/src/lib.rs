@@ -12,9 +12,10 @@
 //! - `sut`: the traits that a system under test implements.
 //! - `system`: hides the types of such a system from sweeps, the shrinker and reports.
 //!
-//! `model` checks what clients have seen against a sequential specification, and `fields` holds the
-//! state that a server shows. `names`, `format` and `command` word nodes, values and command lines.
-//! `control_codes` removes the colors from the output of programs.
+//! `draw` is the randomness of a client's operation, `model` checks what clients have seen against
+//! a sequential specification, and `fields` holds the state that a server shows. `names`, `format`
+//! and `command` word nodes, values and command lines. `control_codes` removes the colors from the
+//! output of programs.
 //!
 //! # Determinism
 //!
@@ -36,6 +37,7 @@
 
 pub mod command;
 pub mod control_codes;
+pub mod draw;
 pub mod engine;
 pub mod faults;
 pub mod fields;

@@ -165,13 +165,12 @@ impl<P: Protocol> Client<P> {
         if self.open.is_some() {
             return;
         }
-        let draw = Draw::new(self.config.seed, self.index, self.work.next);
         let mut pause_max = self.config.think_max;
         if self.work.is_late {
             pause_max = pause_max.min(LATE_PAUSE_MAX);
         }
-        let pause = draw.pause(pause_max);
-        self.deadline = (self.work.next < self.work.until).then(|| now.plus(pause));
+        let pause = || Draw::new(self.config.seed, self.index, self.work.next).pause(pause_max);
+        self.deadline = (self.work.next < self.work.until).then(|| now.plus(pause()));
     }
 
     fn invoke(&mut self, now: LocalTime, context: &mut Context<'_, Node<P>>) {

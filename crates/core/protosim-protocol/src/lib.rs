@@ -12,6 +12,7 @@
 //! - `draw`, `sections`, `expectation`: the scenario of a seed, and the protocol's parts of its
 //!   file.
 //! - `node`, `client`: servers and clients as processes of the engine.
+//! - `hashing`: the hashes of messages and events, which are the same on every machine.
 //! - `shell`, `connection`, `durable`: a server's timers, blocking writes, connections and durable
 //!   value.
 //! - `runner`, `monitor`, `step_kind`: the phases of a run, its checks, and the names of failures.
@@ -27,6 +28,7 @@ mod connection;
 mod draw;
 mod durable;
 mod expectation;
+mod hashing;
 mod monitor;
 mod node;
 mod runner;
@@ -134,7 +136,7 @@ pub trait Protocol: Debug + Sized + 'static {
     /// entries of a hash map. If your message implements `Hash`, then `message.hash(hasher)` avoids
     /// the formatting, and also covers the fields that a short text leaves out.
     fn hash_message(message: &Self::Message, hasher: &mut impl Hasher) {
-        hasher.write(format!("{message:?}").as_bytes());
+        hashing::hash_text(format_args!("{message:?}"), hasher);
     }
 
     /// Names a message without regard to its content. The outcome of a packet depends on this

@@ -261,7 +261,7 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
                 self.requests += 1;
                 self.recorder.complete(process, at, answer.clone()).map(|operation| {
                     if let Some(step) = step {
-                        self.steps.answers.insert(operation, step);
+                        self.steps.record(operation, step);
                     }
                 })
             }

@@ -5,18 +5,17 @@
 //! protocol's own, and finally `Connection`.
 
 use std::fmt::Debug;
-use std::hash::{Hash, Hasher};
+use std::hash::Hasher as _;
 use std::sync::Arc;
 
 use protosim_engine::engine::process::{self, Context, MessageInfo, Process};
 use protosim_engine::engine::{Boot, LocalTime, Mutation, Seed, Span};
 use protosim_engine::faults::plan::REPORTED;
-use smallvec::SmallVec;
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::DrawId;
 use crate::client::{Client, Work};
 use crate::connection::Segment;
+use crate::hashing::{StableHasher, stable_hash};
 use crate::shell::Shell;
 use crate::step_kind::StepKind;
 use crate::{Input, Output, Protocol, Request, Spec, leads};
@@ -207,7 +206,7 @@ impl<P: Protocol> Node<P> {
 
     /// A hash of a message that is the same on every machine and in every build.
     fn digest_of(message: &P::Message) -> u64 {
-        let mut hasher = StableHasher(SmallVec::new());
+        let mut hasher = StableHasher::default();
         P::hash_message(message, &mut hasher);
         hasher.finish()
     }
@@ -435,67 +434,5 @@ fn name_of<P: Protocol>(input: &Input<'_, P>) -> &'static str {
         Input::Connected { .. } => "a connection",
         Input::Disconnected { .. } => "the end of a connection",
         Input::Drain => "a drain",
-    }
-}
-
-/// A hash that is the same on every machine and in every build.
-pub(crate) fn stable_hash<T: Hash + ?Sized>(value: &T) -> u64 {
-    let mut hasher = StableHasher(SmallVec::new());
-    value.hash(&mut hasher);
-    hasher.finish()
-}
-
-/// Values up to this number of bytes are hashed without an allocation.
-const INLINE_BYTES: usize = 256;
-
-/// Feeds integers in one byte order and one size to the hash.
-struct StableHasher(SmallVec<[u8; INLINE_BYTES]>);
-
-impl Hasher for StableHasher {
-    fn finish(&self) -> u64 {
-        xxh3_64(&self.0)
-    }
-
-    #[inline]
-    fn write(&mut self, bytes: &[u8]) {
-        self.0.extend_from_slice(bytes);
-    }
-
-    fn write_u16(&mut self, number: u16) {
-        self.write(&number.to_le_bytes());
-    }
-
-    fn write_u32(&mut self, number: u32) {
-        self.write(&number.to_le_bytes());
-    }
-
-    fn write_u64(&mut self, number: u64) {
-        self.write(&number.to_le_bytes());
-    }
-
-    fn write_u128(&mut self, number: u128) {
-        self.write(&number.to_le_bytes());
-    }
-
-    fn write_usize(&mut self, number: usize) {
-        self.write_u64(number as u64);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Trace hashes depend on it, and so do the outcomes of packets.
-    #[test]
-    fn hash_does_not_depend_on_how_a_value_is_buffered() {
-        let bytes: Vec<u8> = (0..=255).cycle().take(1_000).collect();
-        for size in [0, 1, INLINE_BYTES - 1, INLINE_BYTES, INLINE_BYTES + 1, 999] {
-            let words = (1_u64, &bytes[..size], 2_u16);
-            let mut expected = [1_u64.to_le_bytes(), (size as u64).to_le_bytes()].concat();
-            expected.extend(&bytes[..size]);
-            expected.extend(2_u16.to_le_bytes());
-            assert_eq!(stable_hash(&words), xxh3_64(&expected));
-        }
     }
 }

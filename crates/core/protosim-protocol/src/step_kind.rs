@@ -7,7 +7,6 @@
 //! step behind every answer is recorded until then. The checker's evidence calls the wrong one
 //! `unplaced`.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use linearizability::Evidence;
@@ -45,20 +44,31 @@ pub(crate) struct AnswerStep {
 #[derive(Debug, Default)]
 pub(crate) struct AnswerSteps {
     /// By the index of the operation in the history.
-    pub(crate) answers: BTreeMap<usize, AnswerStep>,
+    answers: Vec<Option<AnswerStep>>,
     pub(crate) leaders: Vec<(Time, NodeIndex)>,
 }
 
 impl AnswerSteps {
+    pub(crate) fn record(&mut self, operation: usize, step: AnswerStep) {
+        if self.answers.len() <= operation {
+            self.answers.resize(operation + 1, None);
+        }
+        self.answers[operation] = Some(step);
+    }
+
+    fn answer_to(&self, operation: usize) -> Option<&AnswerStep> {
+        self.answers.get(operation)?.as_ref()
+    }
+
     /// The kind of step that gave the wrong answer, and the role of its server.
     pub(crate) fn place_of(&self, evidence: &Evidence) -> String {
-        let Some(wrong) = self.answers.get(&evidence.unplaced) else { return String::new() };
+        let Some(wrong) = self.answer_to(evidence.unplaced) else { return String::new() };
         if !wrong.kind.leads {
             return format!("answered {}", wrong.kind);
         }
 
         let newest_leader = self.leaders.iter().rfind(|(at, _)| *at <= wrong.at);
-        let answers = evidence.operations.iter().filter_map(|index| self.answers.get(index));
+        let answers = evidence.operations.iter().filter_map(|index| self.answer_to(*index));
         let first_answer = answers.map(|step| step.at).min();
         let role = match newest_leader {
             Some((_, server)) if *server != wrong.server => " by a deposed leader",

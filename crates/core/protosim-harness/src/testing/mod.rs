@@ -12,11 +12,10 @@
 //! | `..._DURATION=60s` | searches for this long, as [`Sweep::duration`] does |
 //! | `..._TRACE=grid` | with a single seed or scenario: prints the run, with a column for each replica |
 //!
-//! The builders of tests share `options`, `draw` (the randomness of one operation), `unmodelled`
-//! (the choice of a model) and `transactions` (the check of isolation levels). `environment` reads
-//! the variables above, and `failure` shrinks and reports.
+//! The builders of tests share `options`, `unmodelled` (the choice of a model) and `transactions`
+//! (the check of isolation levels). `environment` reads the variables above, and `failure` shrinks
+//! and reports.
 
-mod draw;
 mod environment;
 mod failure;
 mod options;
@@ -29,6 +28,7 @@ use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::thread;
 
+pub use protosim_engine::draw::{Draw, DrawId};
 use protosim_engine::engine::Seed;
 #[doc(hidden)]
 pub use protosim_engine::engine::Span;
@@ -37,7 +37,6 @@ use protosim_engine::run::{Effects, NOT_SIMULATED, Outcome, Verdict, panics};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::system::System;
 
-pub use self::draw::{Draw, DrawId};
 use self::environment::{Environment, Selection};
 pub use self::failure::Failed;
 use self::failure::Reporter;

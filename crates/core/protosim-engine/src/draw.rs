@@ -6,7 +6,7 @@
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
-use protosim_engine::engine::{Seed, Span, Stream};
+use crate::engine::{Seed, Span, Stream};
 
 /// The most clients of a run.
 const CLIENTS_MAX: u64 = 100;
