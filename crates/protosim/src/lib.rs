@@ -55,7 +55,7 @@
 //! | test a service as it is, with its threads, sockets and files | the module `service`, with the feature `programs` or `tokio` |
 //! | write a server | [`Protocol`], [`Input`], [`Output`], [`Boot`] |
 //! | draw the workload | [`Untested::operations`], [`Draw`] |
-//! | give the oracle: a model, or an isolation level | [`Unmodelled`] |
+//! | give the oracle: a model, or with the default feature `transactions` an isolation level | [`Unmodelled`] |
 //! | add invariants, and choose seeds and the faults to inject | [`Test`], [`Servers`], [`Profile`] |
 //! | get a command line that sweeps, replays and shrinks | `Test::main`, with the feature `cli` |
 //! | read results in code | [`Summary`], [`Failed`], [`Review`] |
