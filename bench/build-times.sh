@@ -3,8 +3,8 @@
 # Usage: bench/build-times.sh COMMIT [BENCHMARK...]    (default: all)
 #
 #   main      cargo run -p vsr-sim -- --seed 42 --replicas 5
-#   test      cargo test --workspace: the build, the run, and their sum
-#   plain     the same for a plain cargo test
+#   test      cargo test --workspace: the build, the run, and their sum. Then a plain cargo test of
+#             the last commit, against that sum
 #   protocol  the first test of the protocol guide in a new package: its debug and release builds,
 #             and a sweep with each
 #   service   the first build of the test in the guide to VSR services
@@ -14,7 +14,7 @@
 # The two sides take turns. Use an idle machine: other work inflates even CPU times.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-usage="usage: bench/build-times.sh COMMIT [main] [test] [plain] [protocol] [service] [install] [sweep]"
+usage="usage: bench/build-times.sh COMMIT [main] [test] [protocol] [service] [install] [sweep]"
 declare -A commits
 commits[old]=$(git rev-parse --verify "${1:?$usage}")
 commits[new]=$(git rev-parse HEAD)
@@ -32,23 +32,33 @@ report() {
     END { printf "%-14s %6.1f s against %6.1f s: %.2f\n", name, new, old, new / old }'
 }
 
+# measure SIDE COMMAND...
+measure() {
+  if ! (cd "$scratch/$1" && time "${@:2}" &>"$scratch/log") 2>>"$scratch/$1.times"; then
+    tail -n 50 "$scratch/log" >&2
+    echo "error: \`${*:2}\` fails at ${commits[$1]}" >&2
+    exit 1
+  fi
+}
+
 # compare NAME COMMAND...
 compare() {
-  for side in old new; do
-    if ! (cd "$scratch/$side" && time "${@:2}" &>"$scratch/log") 2>>"$scratch/$side.times"; then
-      tail -n 50 "$scratch/log" >&2
-      echo "error: \`${*:2}\` fails at ${commits[$side]}" >&2
-      exit 1
-    fi
-  done
+  measure old "${@:2}"
+  measure new "${@:2}"
   report "$1" 1
 }
 
-# compare_tests NAME OPTIONS...
 compare_tests() {
-  compare "$1 build" cargo test "${@:2}" --no-run
-  compare "$1 run" cargo test "${@:2}"
-  report "$1 total" 2
+  compare "test build" cargo test --workspace --no-run
+  compare "test run" cargo test --workspace
+  report "test total" 2
+
+  # The whole workspace of the last commit takes the place of the old side.
+  tail -n 2 "$scratch/new.times" >>"$scratch/old.times"
+  rm -rf "$scratch/new/target"
+  measure new cargo test --no-run
+  measure new cargo test
+  report "plain test" 2
 }
 
 # blocks LANGUAGE COUNT FILE: prints the first code blocks of a language in a Markdown file.
@@ -77,7 +87,7 @@ in_package() {
 }
 
 compare_protocol() {
-  create_packages guides/rust-protocol.md 2 'protosim = { ADDRESS }'
+  create_packages guides/rust-protocol.md 2 'protosim = { ADDRESS, default-features = false }'
   compare "debug build" in_package cargo test --no-run
   compare "release build" in_package cargo test --no-run --release
 
@@ -106,12 +116,11 @@ for side in old new; do
   (cd "$scratch/$side" && git checkout --quiet "${commits[$side]}" && cargo fetch --quiet --locked)
 done
 
-for benchmark in ${benchmarks:-main test plain protocol service install sweep}; do
+for benchmark in ${benchmarks:-main test protocol service install sweep}; do
   rm -rf "$scratch"/{old,new}{/target,-user}
   case $benchmark in
     main) compare "main job" cargo run -p vsr-sim -- --seed 42 --replicas 5 ;;
-    test) compare_tests test --workspace ;;
-    plain) compare_tests plain ;;
+    test) compare_tests ;;
     protocol) compare_protocol ;;
     service) compare_service ;;
     install) compare install cargo install --locked --path crates/protosim-cli --root target/bin ;;
