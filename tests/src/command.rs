@@ -64,6 +64,8 @@ pub(crate) fn cargo_build() -> Command {
     let profile = profile_directory();
     let target = profile.parent().expect("a profile has a directory in the target directory");
     let mut build = Command::new(env!("CARGO"));
+    // In the directory of a package, Cargo would select that package alone.
+    build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     build.args(["build", "--quiet", "--locked", "--bin", "vsr-sim", "--bin", "linearizability"]);
     if cfg!(feature = "programs") {
         build.args(["--workspace", "--bin", "protosim"]);
