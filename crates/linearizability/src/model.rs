@@ -104,6 +104,14 @@ pub trait Model {
         None
     }
 
+    /// Whether the initial state of the key stands for all states at once, so that whatever is
+    /// possible after some operations is also possible without them. This shortens the search for
+    /// evidence. The default is `false`.
+    fn starts_in_any_state(&self, key: &Self::Key) -> bool {
+        let _ = key;
+        false
+    }
+
     /// Splits an unknown initial state into known ones, for a part that
     /// [`as_register`](Model::as_register) cannot describe as a whole. The default is no split.
     ///

@@ -21,6 +21,9 @@ pub(super) const FAILURES_MAX: usize = 256;
 pub(super) enum Start<'a> {
     /// The initial state. The search covers all operations from the first one on.
     Initial,
+    /// As `Initial`, if that state stands for all others. An uncertain operation can only narrow it
+    /// down, so the search tries none there.
+    AnyState,
     /// Any value that the register may have had when the first certain operation was called. So the
     /// search skips everything before it.
     ///
@@ -294,6 +297,9 @@ impl<S: Space> Local<'_, S> {
                         run.add(after, placed, node, operation);
                     }
                 }
+            }
+            if matches!(self.start, Start::AnyState) && self.space.initial() == [state] {
+                continue;
             }
             let mut tried = NONE;
             for place in 0..run.uncertain.len() {

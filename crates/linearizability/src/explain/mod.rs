@@ -202,7 +202,8 @@ impl<M: Model> Explainer<'_, '_, M> {
             // The initial state says nothing here, because all earlier operations are left out.
             shown.failures.retain(|failure| !failure.path.operations.is_empty());
         }
-        local.start = Start::Initial;
+        let is_any = self.part.model.starts_in_any_state(&self.part.key);
+        local.start = if is_any { Start::AnyState } else { Start::Initial };
         if shown.is_none() && self.returns.len() <= SMALL_MAX {
             shown = self.find(&mut local);
         }

@@ -281,6 +281,10 @@ impl Model for KeyValue {
         self.as_register_from(&self.initial(key), operations)
     }
 
+    fn starts_in_any_state(&self, key: &Symbol) -> bool {
+        self.may_start_with_anything(*key)
+    }
+
     fn initial_cases(
         &self,
         key: &Symbol,

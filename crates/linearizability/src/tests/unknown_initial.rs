@@ -217,3 +217,25 @@ fn sorting_decides_a_busy_key_whose_first_reads_are_ambiguous() {
         assert_eq!(judge_lines(&lines, 20_000).unwrap_err().0, 161);
     }
 }
+
+/// One text begins with another, so the key is no register, and evidence needs a search.
+#[test]
+fn evidence_does_not_need_each_order_of_the_appends_to_an_unknown_value() {
+    let texts = ["a", "ab", "c", "d", "e", "f", "g", "h", "i", "j"];
+    let value = texts.concat();
+    let mut lines = vec!["0 1 get nil".to_owned()];
+    lines.extend(texts.map(|text| format!("2 3 append {text}")));
+    lines.extend([format!("4 5 get {value}"), "6 7 put x".into(), format!("8 9 get {value}")]);
+    let mut symbols = Symbols::new();
+    let history = store(&mut symbols, &lines);
+    let model = KeyValue::with_unknown_initial(symbols);
+
+    let Verdict::NotLinearizable(violation) = check(&model, &history, &Budget::default()) else {
+        panic!("the stale read was accepted");
+    };
+    let budget = Budget { steps: 200_000, ..Budget::default() };
+    let evidence = explain(&model, &history, &violation, &budget);
+
+    assert!(evidence.is_sufficient);
+    assert_eq!(evidence.operations, [12, 13]);
+}

@@ -163,6 +163,11 @@ impl KeyValue {
         self.failed_writes.get(&key).map_or(&[], Vec::as_slice)
     }
 
+    /// Whether the initial value of the key is unknown, and no value is ruled out.
+    pub(super) fn may_start_with_anything(&self, key: Symbol) -> bool {
+        self.initial(&key) == State::Unknown(Box::default()) && self.failed_writes(key).is_empty()
+    }
+
     /// Whether the initial value of the key is unknown, and may be `value`.
     pub(crate) fn may_start_with(&self, key: Symbol, value: &[u8]) -> bool {
         self.is_unknown(key)
